@@ -51,7 +51,7 @@ def check_statement(entry: PayeeStatement, roster: Roster) -> Message:
     if header.kind in _TAGS:
         fields = roster.cluster_id, header.wallet_id, header.sender, encode(message.body)
         expected = tagged_hash(_TAGS[header.kind], *fields)
-    is_party = roster.role_of(header.sender) in {"node", "person"} or roster.has_left(header.sender)
+    is_party = roster.role_of(header.sender) in {"node", "person"} or roster.standing(header.sender).is_gone
     if not (expected == header.request_id == entry.proposal_id and is_party):
         raise BadMessage(
             "payee-id", "the statement does not match its id, or is not a node's or an approver's"

@@ -142,7 +142,7 @@ class PhoneWalletService:
     def _check_approver(self, sender: bytes, wallet_id: bytes) -> None:
         """Refuse an approver who is suspended here or does not count in the wallet, such as one who has left."""
         self._check_not_barred(sender)
-        if not self.roster.counts_in(sender, wallet_id):
+        if not self.roster.standing(sender, wallet_id).may_act:
             raise Refused(
                 f"{self.roster.name_of(sender)} does not count in this wallet; see `assent member list`",
                 code="not-a-payer",
@@ -172,7 +172,7 @@ class PhoneWalletService:
     def _lane(self, sender: bytes, wallet_id: bytes) -> payloads.LaneGiven:
         with opened(self.datadir, "client") as party:
             entry = _entry_of(party, wallet_id)
-            if not party.need_roster().counts_in(sender, wallet_id):
+            if not party.need_roster().standing(sender, wallet_id).may_act:
                 raise Refused(
                     "too few of the wallet's nodes have admitted this device", code="no-address-lane"
                 )

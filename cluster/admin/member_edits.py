@@ -62,4 +62,4 @@ def suspended_by(change: Change, roster_store: RosterStore) -> list[str]:
     """Return the names of those whom an approval suspends at once. A party that still works is not one of them."""
     edits, roster = change.body.edits, roster_store.roster
     gone = (key for key in edits.removed if not roster_store.history.current.still_works(key, edits))
-    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != roster_store.me)
+    return sorted(roster.name_of(key) for key in roster.acting(gone) if key != roster_store.me)

@@ -106,7 +106,7 @@ def _membership(roster_store: RosterStore, first: Charter, edits: Edits, known: 
     ever = {
         key: member for epoch in roster_store.history.epochs.values() for key, member in epoch.members.items()
     }
-    members = {key: m for key, m in ever.items() if roster_store.roster.counts_in(key, first.wallet_id)}
+    members = {key: ever[key] for key in roster_store.roster.acting(ever, first.wallet_id)}
     members |= {member.identity: member for member in edits.added}
     staying = (member for key, member in members.items() if key not in edits.removed)
     charter = current_charter(roster_store.history, first)
@@ -126,9 +126,7 @@ def _holders(roster_store: RosterStore, first: Charter, edits: Edits) -> tuple[i
         if target.origin.describes(first):
             return target.t, target.nodes
     charter = current_charter(roster_store.history, first)
-    counted = (
-        m.identity for m in charter.members if roster_store.roster.counts_in(m.identity, first.wallet_id)
-    )
+    counted = roster_store.roster.acting((member.identity for member in charter.members), first.wallet_id)
     nodes = tuple(roster_store.history.nodes[key] for key in counted)
     staying = tuple(node for node in nodes if node.identity not in edits.removed)
     return charter.t, staying if len(staying) >= min(

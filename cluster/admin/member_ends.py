@@ -71,9 +71,8 @@ def is_enough(
 
 def is_needed(roster_store: RosterStore, edits: Edits, nodes: Collection[bytes]) -> bool:
     """Return True if a change cannot be made while all these nodes stay off."""
-    voters = {node.identity for node in roster_store.roster.nodes if roster_store.may_vote(node.identity)}
-    others = voters.difference(nodes, edits.lost, edits.stolen)
-    return not edits.resumed and not is_enough(roster_store, edits, frozenset(others))
+    others = frozenset(roster_store.voting_nodes()).difference(nodes, edits.lost, edits.stolen)
+    return not edits.resumed and not is_enough(roster_store, edits, others)
 
 
 def change_end(change: Change, roster_store: RosterStore, seen: Seen) -> ChangeEnd | None:
@@ -98,12 +97,7 @@ def change_end(change: Change, roster_store: RosterStore, seen: Seen) -> ChangeE
     if suffices(()) or (edits.resumed and seen.own is None):
         return None
     nodes = _Nodes(change, roster_store, seen)
-    parts = [
-        part
-        for node in roster_store.roster.nodes
-        if node.identity not in signed and roster_store.may_vote(node.identity)
-        for part in nodes.part(node.identity)
-    ]
+    parts = [part for node in roster_store.voting_nodes() if node not in signed for part in nodes.part(node)]
     trusted = [part for part in parts if part.node not in seen.suspended]
     parts = trusted if suffices(trusted) else parts
     needed = _fewest(sorted(parts, key=lambda part: (part.effort, part.until_ms or 0)), suffices)

@@ -83,7 +83,7 @@ def members_shown(
         former=tuple(
             _member(m, roster_store, suspended) for key, m in ever.items() if key in history.removed
         ),
-        suspended=None if node is None else _names(roster_store, filter(roster.role_of, suspended)),
+        suspended=None if node is None else _names(roster_store, roster.acting(suspended)),
         unacknowledged=_names(roster_store, history.unacknowledged()),
         changes=tuple(_change(change, roster_store, node, wall_ms) for change in _listed(roster_store, node)),
         older_nodes=_names(roster_store, filter(roster.node, older)),
@@ -128,10 +128,6 @@ def _names_in(change: Change, roster_store: RosterStore, keys: Iterable[bytes]) 
     return tuple(sorted(name if owners.get(name, key) == key else f"{name} (old)" for name, key in named))
 
 
-def _voting_nodes(roster_store: RosterStore) -> list[bytes]:
-    return [node.identity for node in roster_store.roster.nodes if roster_store.may_vote(node.identity)]
-
-
 def _quorum(roster_store: RosterStore, edits: Edits = NO_EDITS) -> int:
     current = roster_store.history.current
     lower = (quorum_with(charter, current, edits) for charter in roster_store.current_charters())
@@ -144,7 +140,8 @@ def _member(
     from cluster.protocol.members.device_members import parts_of  # imported late: `balance` lists no members
 
     key, has_left = member.identity, member.identity in roster_store.history.removed
-    counts = {c.name: roster_store.roster.counts_in(key, c.wallet_id) for c in roster_store.charters.values()}
+    standing = roster_store.roster.standing
+    counts = {c.name: standing(key, c.wallet_id).may_act for c in roster_store.charters.values()}
     if isinstance(member, NodeEntry):
         held = tuple(c.name for c in roster_store.current_charters() if c.participant(key) is not None)
         counts = {name: counted for name, counted in counts.items() if name in held or not has_left}
@@ -218,7 +215,7 @@ def _change(change: Change, roster_store: RosterStore, node: AtNode | None, wall
         ),
         signed=_names(roster_store, filter(roster_store.roster.node, signed)),
         no_receipt=_names_in(
-            change, roster_store, set(_voting_nodes(roster_store)) - answers.keys() - signed
+            change, roster_store, set(roster_store.voting_nodes()) - answers.keys() - signed
         ),
         in_force=roster_store.linked(change.id) is not None,
         waits_for=tuple(_waits(change, roster_store, approved, signed, suspended, delay, asks_again)),
@@ -250,7 +247,7 @@ def _may_be_spares(change: Change, roster_store: RosterStore, heard: Collection[
 
     edits = change.body.edits
     known = {*heard, *edits.spares, *edits.removed, roster_store.me}
-    away = [key for key in _voting_nodes(roster_store) if key not in known]
+    away = [key for key in roster_store.voting_nodes() if key not in known]
     if not away or roster_store.linked(change.id) or is_needed(roster_store, edits, (*edits.spares, *away)):
         return ()
     return _names(roster_store, away)
@@ -301,7 +298,7 @@ def _waits(
     asks_again: bool,
 ) -> Iterator[str]:
     gone = {*change.body.edits.lost, *change.body.edits.stolen} - set(approved)
-    nodes = [key for key in _voting_nodes(roster_store) if key not in gone]
+    nodes = [key for key in roster_store.voting_nodes() if key not in gone]
     silent = [key for key in nodes if key not in approved]
     lacking = _quorum(roster_store, change.body.edits) - (len(nodes) - len(silent))
     unsigned = [key for key in nodes if key in approved and key not in signed and key != roster_store.me]

@@ -31,7 +31,7 @@ def _name(node: Node, restored: HoldRestored) -> str | None:
     subject = restored.subject
     match restored.hold.kind:
         case HoldKind.SUSPENSION:
-            return node.roster.name_of(subject) if node.roster.role_of(subject) else None
+            return node.roster.name_of(subject) if node.roster.standing(subject).may_act else None
         case HoldKind.REVOKED_GRANT:
             return subject.hex()[:16]
         case HoldKind.POLICY if subject == NO_WALLET:

@@ -45,7 +45,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)
             pending[keygen.digest] = members - keygen.consents.keys()
-    voters = persons | _voting_nodes(coordinator.roster_store)
+    voters = persons.union(coordinator.roster_store.voting_nodes())
     for change in coordinator.roster_store.open.values():
         votes = coordinator.roster_store.votes(change.id).items()
         pending[change.id] = voters - {
@@ -87,13 +87,9 @@ def _policy_changes(coordinator: Coordinator, now: Now) -> Iterator[tuple[bytes,
                 yield change.terms.id, everybody - {node.identity} - change.repliers()
 
 
-def _voting_nodes(roster_store: RosterStore) -> set[bytes]:
-    return {node.identity for node in roster_store.roster.nodes} - roster_store.roster.only_signing
-
-
 def _asked_again(roster_store: RosterStore, proposal_id: bytes) -> frozenset[bytes]:
     """Return the nodes whose owners may have to approve a change of members now that its delay has passed."""
-    nodes = _voting_nodes(roster_store)
+    nodes = set(roster_store.voting_nodes())
     votes = {author: vote.body for author, vote in roster_store.votes(proposal_id).items() if author in nodes}
     signed = roster_store.history.signers(proposal_id).union(
         key for key, vote in votes.items() if vote.endorsement

@@ -23,7 +23,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.approvals import conditions_of
 from cluster.protocol.requests.request_store import SPARE_SESSIONS
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.roster import Roster, Standing
 from policy.quorum import Seat
 
 PATIENCE_MS = 8_000
@@ -67,7 +67,8 @@ class QuorumSelector:
 
     def retiring(self, job: Job) -> frozenset[bytes]:
         """Return the nodes that sign for a request's wallet only until their successors have shares."""
-        return self._roster.retiring_from(job.wallet_id)
+        standing = self._roster.standing
+        return frozenset(node for node in job.nodes if standing(node, job.wallet_id) is Standing.RETIRING)
 
     def _awaits_staying(self, job: Job, now: Now) -> bool:
         """Return True if a request is so new that a running node's verdict may yet spare the retiring ones."""
@@ -82,7 +83,7 @@ class QuorumSelector:
     def _may_sign(self, job: Job, node: bytes) -> bool:
         """Return False for a node that could not read an order, or that the wallet's other nodes have removed."""
         is_unable = self._presence.mismatched(node) or self._presence.is_behind(node, job.wallet_id)
-        return not is_unable and self._roster.counts_in(node, job.wallet_id)
+        return not is_unable and self._roster.standing(node, job.wallet_id).may_act
 
     def quorum(self, job: Job, nodes: list[bytes], now: Now) -> frozenset[int] | None:
         """Return the participant indexes of the most preferred quorum among `nodes`, or None if there is none."""

@@ -358,7 +358,7 @@ class Coordinator:
 
     def _receive(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
-        if not role and not self.roster_store.hears(sender):
+        if not self.roster.standing(sender).may_connect:
             raise BadMessage("letter-stranger", "the sender is not in the roster")
         if role == "coordinator":  # they would answer each other's Hello forever
             raise BadMessage("letter-role", "a coordinator may not send to a coordinator")

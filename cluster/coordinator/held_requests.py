@@ -36,7 +36,7 @@ class HeldRequests:
         """Restore a request from a node's copy, as if its client had sent it, but without replying to the client."""
         inner = open_inner(request, Kind.REQUEST)
         header = inner.header
-        if self._roster.has_left(header.sender):
+        if self._roster.standing(header.sender).is_gone:
             return  # an honest node keeps the requests of former clients
         enrolled = self._roster.client(header.sender) is not None
         if not enrolled or (header.cluster_id, header.request_id) != (self._roster.cluster_id, request_id):

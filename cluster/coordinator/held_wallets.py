@@ -73,7 +73,7 @@ class HeldWallets:
             return
         if held.acks and not wallet.acknowledged(held.acks):
             raise BadMessage("held-wallet", "the wallet's members have not acknowledged it")
-        if any(self._roster.has_left(header_of(signed.letter).sender) for signed in held.request):
+        if any(self._roster.standing(header_of(signed.letter).sender).is_gone for signed in held.request):
             held = replace(held, request=())  # its proposal proves nothing now, but the acknowledgements do
         if held.request and not self._was_proposed(held):
             raise BadMessage("held-wallet", "no enrolled client proposed the wallet")

@@ -119,7 +119,7 @@ class PeopleHandler:
 
     def _list(self, person: bytes) -> OpenList:
         # An approver would report a former client's request as a forgery.
-        jobs = [job for job in self._jobs.whole.values() if not self._roster.has_left(job.client)]
+        jobs = [job for job in self._jobs.whole.values() if not self._roster.standing(job.client).is_gone]
         jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
         return OpenList(
             self._wallets.listed(whole=True),
@@ -385,7 +385,7 @@ class PeopleHandler:
             message = open_inner(entry.word, Kind.PERSON_SAYS)
             assert isinstance(message.body, ApproverReply)
             request_id, person = message.header.request_id, message.header.sender
-            if message.body.yes and not self._roster.has_left(person):
+            if message.body.yes and not self._roster.standing(person).is_gone:
                 self._mailbox.put(message, request_id)
             elif person in self._replies.get(request_id, {}):  # a rejection from before the board
                 self._mailbox.drop(Kind.PERSON_SAYS, request_id, person)

@@ -47,7 +47,7 @@ class QueryHandler:
         assert isinstance(message.body, StatusQuery)
         header, wallets = message.header, self._keygen.kept
         listed = wallets.listed(whole=True)
-        visible = tuple(w for w in listed if self._roster.counts_in(header.sender, w))
+        visible = tuple(w for w in listed if self._roster.standing(header.sender, w).may_act)
         if message.body.want == "wallets":
             turn.reply(message, Kind.OPEN_LIST, OpenList(visible, ()))
         elif message.body.want == "wallet":

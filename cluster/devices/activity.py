@@ -159,7 +159,7 @@ def _read_entry(entry: ActivityEntry, wallet: Wallet, roster: Roster) -> ListedR
     assert isinstance(body, Request)
     is_ours = (header.cluster_id, header.wallet_id) == (roster.cluster_id, wallet.wallet_id)
     # A transaction that was signed before its client was removed can still be broadcast.
-    is_signed_before = entry.final is not None and roster.has_left(header.sender)
+    is_signed_before = entry.final is not None and roster.standing(header.sender).is_gone
     if not is_ours or not (roster.client(header.sender) or is_signed_before):
         raise BadMessage("request-stranger", "the request is not from a client of this cluster and wallet")
     if is_proof(body.psbt):

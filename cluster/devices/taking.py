@@ -76,8 +76,7 @@ def is_common(wallet: Wallet, roster_store: RosterStore) -> bool:
     is_made_by_all = any(
         epoch.nodes.present.keys() <= makers for epoch in roster_store.history.current.line()
     )
-    staying = {node.identity for node in roster_store.roster.nodes} - roster_store.roster.only_signing
-    return wallet.may_receive and is_made_by_all and staying <= holders
+    return wallet.may_receive and is_made_by_all and holders.issuperset(roster_store.voting_nodes())
 
 
 def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:

@@ -424,7 +424,7 @@ def check_member(party: Party) -> None:
     """Raise AuthenticationError if this device knows that it was removed, and none of its wallets still keeps it."""
     roster_store = party.need_roster_store()
     if roster_store.me in roster_store.history.removed and not any(
-        roster_store.roster.counts_in(roster_store.me, w) for w in roster_store.charters
+        roster_store.roster.standing(roster_store.me, w).may_act for w in roster_store.charters
     ):
         raise AuthenticationError(
             f"{party.config.name} has been removed from the cluster; use another device, or have the owners "

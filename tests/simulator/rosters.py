@@ -205,10 +205,14 @@ class Rosters:
         for name in self.honest:
             roster = self.world.roster_store_on_disk(name).roster
             if any(
-                roster.counts_in(e.identity, wallet_id) for e in roster.everyone if e.identity not in wanted
+                roster.standing(e.identity, wallet_id).may_act
+                for e in roster.everyone
+                if e.identity not in wanted
             ):
                 yield f"{name} obeys a party that no honest owner proposed"
-            if not all(roster.counts_in(self.key(kept), wallet_id) for kept in ("client", "ann", "coord")):
+            if not all(
+                roster.standing(self.key(kept), wallet_id).may_act for kept in ("client", "ann", "coord")
+            ):
                 yield f"{name} dropped a party that no honest owner removed"
             yield from self._signed_for_void(name)
 

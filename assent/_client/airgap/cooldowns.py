@@ -127,7 +127,7 @@ def carried_cooldowns(header: Header, bundle: Bundle, relay: Relay) -> tuple[Coo
     """Return the signer's own changes as a bundle reports them. Raises BadMessage if a report is invalid."""
     roster, reports = relay.roster, dict[str, dict[bytes, ChangeSeen]]()
     for signed in bundle.reserved:
-        if not roster.has_left(header_of(signed.letter).sender):
+        if not roster.standing(header_of(signed.letter).sender).is_gone:
             node, report = read_reserved(signed, roster, header.addressee, header.request_id)
             for seen in report.changes:
                 reports.setdefault(seen.change_id.hex(), {})[node] = seen

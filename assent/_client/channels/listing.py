@@ -182,7 +182,7 @@ def _last_refusal(status: Status) -> str:
 
 def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:
     """Describe a book."""
-    is_known = roster is not None and roster.role_of(header.dealer)
+    is_known = roster is not None and roster.standing(header.dealer).may_act
     dealer = roster.name_of(header.dealer) if roster is not None and is_known else header.dealer.hex()
     return BookInfo(header.id.hex(), header.bits, dealer)
 

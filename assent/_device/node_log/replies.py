@@ -200,7 +200,7 @@ class Replies:
             Uncounted.FROZEN: said.freezes < len(state.frozen_ms[trail.wallet_id])
             and not self._is_rescue(trail),
             Uncounted.LAPSED: at_ms > said.until_ms,
-            Uncounted.REMOVED: is_approver and not roster.counts_in(said.party, trail.wallet_id),
+            Uncounted.REMOVED: is_approver and not roster.standing(said.party, trail.wallet_id).may_act,
             Uncounted.SUSPENDED: is_approver and said.party in state.suspended,
             Uncounted.REQUESTER: requester is not None
             and requester.identity == said.party
@@ -280,7 +280,7 @@ class Replies:
 
     def _reply(self, party: bytes, when: When, why: Uncounted | None = None) -> Reply:
         roster = self._state.roster
-        entry = next((it for it in (*roster.people, *roster.former) if it.identity == party), None)
+        entry = roster.entry(party)
         roles = entry.roles if isinstance(entry, PersonEntry) else ()
         is_owner = roster.node_ever(party) is not None
         stated = utc_time(when.stated_ms) if abs(when.stated_ms - when.arrived_ms) > _SAME_TIME_MS else None

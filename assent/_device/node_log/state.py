@@ -142,6 +142,5 @@ class NodeState:
     def consenting(self, keys: Iterable[bytes], wallet_id: bytes) -> tuple[str, ...]:
         """Return the names of those among `keys` whose consent counted."""
         roster = self.roster
-        barred = self.suspended | roster.retiring_from(wallet_id)
-        counted = (key for key in keys if roster.counts_in(key, wallet_id) and key not in barred)
-        return tuple(map(roster.name_of, counted))
+        counted = (key for key in keys if roster.standing(key, wallet_id).may_consent)
+        return tuple(roster.name_of(key) for key in counted if key not in self.suspended)

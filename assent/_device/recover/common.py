@@ -122,7 +122,7 @@ def check_name(
     if not name or any(entry.name == name for entry in entries):
         return
     for former in roster.former:
-        if former.name == name and roster.has_left(former.identity):
+        if former.name == name and roster.standing(former.identity).is_gone:
             raise removed(roster, former.identity, sharings)
     names = ", ".join(entry.name for entry in entries) or "none"
     raise UsageError(
@@ -144,7 +144,7 @@ def entry_of_seed[E: Reachable](
     A wrong name is refused, not corrected: the phrase's own device may still run, and must not get a second copy.
     """
     identity = seed.keys(roster.network).identity().public
-    if roster.has_left(identity):
+    if roster.standing(identity).is_gone:
         raise removed(roster, identity, sharings)
     role, owner = roster.role_of(identity), roster.name_of(identity)
     if not role:

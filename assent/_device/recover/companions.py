@@ -79,7 +79,7 @@ def _entry(
     roster: Roster, role: str, identity: bytes, stored: Config | None, progress: Progress
 ) -> ClientEntry | CoordinatorEntry | None:
     """Return the companion to restore. `stored` has the settings of the device's client, if that had a store."""
-    if roster.has_left(identity):
+    if roster.standing(identity).is_gone:
         progress(CompanionRemoved(role, roster.name_of(identity)))
     if role == "coordinator":
         return roster.coordinator(identity)

@@ -301,7 +301,7 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[RosterStore, PublicPart]:
             raise RosterError("there is none")
         roster = roster_store.roster
         identity = seed.keys(roster.network).identity().public
-        if roster.has_left(identity):
+        if roster.standing(identity).is_gone:
             raise removed(roster, identity)
         entry = roster.node(identity)
         if entry is None:

@@ -185,7 +185,7 @@ def settings_restored(
     door = kept["coordinator"].door if "coordinator" in kept else None
     return SettingsRestored(
         None if settings is None else settings.changed_ms,
-        tuple(sorted(roster.name_of(key) for key in suspended if roster.role_of(key))),
+        tuple(sorted(map(roster.name_of, roster.acting(suspended)))),
         tuple(f"the {role} {line}" for role, config in kept.items() for line in _lines(config)),
         "coordinator" in companions,
         None if door is None else door.payers,

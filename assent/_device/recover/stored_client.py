@@ -91,7 +91,7 @@ def recover_stored_client(
     keys = seed.keys(network)
     roster_store = _stored_roster_store(location, keys)
     roster, identity = roster_store.roster, keys.identity().public
-    if roster.has_left(identity):
+    if roster.standing(identity).is_gone:
         raise removed(roster, identity)
     if (entry := roster.client(identity)) is None or options.name not in ("", entry.name):
         raise ConfigError("this is not that client's seed phrase; check --role and --name", code="wrong-seed")

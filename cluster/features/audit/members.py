@@ -105,7 +105,7 @@ def _signature_fault(run: Run, record: SignedRecord, wallet_id: bytes, known: _K
     if isinstance(subject, str):
         return ""  # reported with the request
     name = run.roster.name_of(subject.client)
-    if not roster.counts_in(subject.client, wallet_id):
+    if not roster.standing(subject.client, wallet_id).may_act:
         return f"signed for {name}, which was not a member of this wallet in its epoch {roster.epoch}"
     if subject.client in known.suspended:
         return f"signed for {name}, which its owner had suspended"

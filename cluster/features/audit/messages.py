@@ -101,7 +101,7 @@ class Messages:
             header = header_of(signed.letter)
             if header.kind not in WANTED:
                 return
-            if header.cluster_id != self.roster.cluster_id or not self.roster.role_of(header.sender):
+            if header.cluster_id != self.roster.cluster_id or not self.roster.standing(header.sender).may_act:
                 raise BadMessage("letter-stranger", "the sender or cluster id is not in this roster")
             message = open_inner(signed, header.kind)
         except BadMessage:

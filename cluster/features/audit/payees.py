@@ -114,14 +114,11 @@ class AddedPayees:
             rule = ChangeRule() if record is None else rule_of(profile_of_texts(record.text, record.base))
         except ValueError:
             return "a policy that does not load"
-        agreed, refused = (
-            {
-                who
-                for who in dossier.said(yes=yes)
-                if who not in suspended and roster.counts_in(who, dossier.wallet_id)
-            }
-            for yes in (True, False)
-        )
+        agreed = {
+            who for who in dossier.said(yes=True) if roster.standing(who, dossier.wallet_id).may_consent
+        }
+        agreed.difference_update(suspended)
+        refused = set(roster.acting(dossier.said(yes=False), dossier.wallet_id)).difference(suspended)
         if dossier.kind is Action.ADD and not rule.payees:
             return "no `change.payees`"
         only_tightens = record is not None and _only_tightens(dossier, record)

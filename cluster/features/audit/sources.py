@@ -104,9 +104,9 @@ def owner_of(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes
         for body in bodies
         if isinstance(body, BootRecord)
         for identity in boots.get(body.boot_id, ())
-        if roster.role_of(identity)
+        if roster.standing(identity).may_act
     }
-    stated = source.identity if roster.role_of(source.identity) else b""
+    stated = source.identity if roster.standing(source.identity).may_act else b""
     if stated and (not shown or stated in shown):
         return stated
     if len(shown) == 1 and not stated:

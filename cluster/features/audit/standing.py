@@ -8,7 +8,7 @@ from cluster.features.audit.sharings import fits
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.journal import WalletRecord
-from cluster.protocol.records.members import LinkRecord, Resumed, StatementRecord, Suspended
+from cluster.protocol.records.members import LinkRecord, Resumed, SharesKept, StatementRecord, Suspended
 
 
 class Standing:
@@ -27,6 +27,8 @@ class Standing:
                     self.roster_store.apply(entry.body)
             case StatementRecord(statement=statement) if self._run.statement(statement) is not None:
                 self.roster_store.apply(entry.body)
+            case SharesKept():
+                self.roster_store.apply(entry.body)
             case WalletRecord() if wallet := self._run.wallets.get(entry.wallet_id):
                 self.roster_store.apply(WalletRecord(0, encode(wallet.charter), b""))
             case Suspended(member=member):
@@ -38,4 +40,4 @@ class Standing:
 
     def counts(self, who: bytes, wallet_id: bytes) -> bool:
         """Return True if a party's approval or consent counts in a wallet."""
-        return who not in self.suspended and self.roster_store.roster.counts_in(who, wallet_id)
+        return who not in self.suspended and self.roster_store.roster.standing(who, wallet_id).may_consent

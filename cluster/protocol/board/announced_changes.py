@@ -72,7 +72,7 @@ class Announced:
         """
         roster, wallet_id = self.board.roster(), self.terms.wallet_id
         authors = dict.fromkeys(kept.author for kept in self._replies(yes=yes))
-        members = (who for who in authors if wallet_id == NO_WALLET or roster.counts_in(who, wallet_id))
+        members = authors if wallet_id == NO_WALLET else roster.acting(authors, wallet_id)
         return [who for who in members if may_send(rule, roster, who, yes)]
 
     def reply(self, yes: bool, turn: Turn) -> None:

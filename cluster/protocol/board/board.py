@@ -134,15 +134,16 @@ class Board:
         rule = RULES[statement.kind]
         if rule.follows_subject and (subject := self.get(statement.subject)) and subject.author == member:
             return True
-        wallet_id = statement.wallet_id
-        return role in rule.readers and (wallet_id == NO_ID or self.roster().counts_in(member, wallet_id))
+        if role not in rule.readers:
+            return False
+        return statement.wallet_id == NO_ID or self.roster().standing(member, statement.wallet_id).may_act
 
     def _is_void(self, statement: Statement) -> bool:
         """Return True for a removed client's statement, or a fact about one. Nodes refuse all its requests."""
         if RULES[statement.kind].follows_subject and (subject := self.get(statement.subject)):
             statement = subject.statement
         is_clients = RULES[statement.kind].authors == CLIENTS
-        return is_clients and statement.author != self.me and self.roster().has_left(statement.author)
+        return is_clients and statement.author != self.me and self.roster().standing(statement.author).is_gone
 
     def shared_with(self, member: bytes, wall_ms: int) -> list[Kept]:
         """Return the unexpired statements that both a member and a coordinator keep."""

@@ -58,7 +58,7 @@ def sign_release(board: Board, subject: Subject, turn: Turn) -> list[Kept]:
 def is_by_approver(roster: Roster, statement: Statement) -> bool:
     """Return True if a statement's author is a present approver of its wallet."""
     author = statement.author
-    return roster.person(author) is not None and roster.counts_in(author, statement.wallet_id)
+    return roster.person(author) is not None and roster.standing(author, statement.wallet_id).may_act
 
 
 def releases_of(board: Board, rejection_id: bytes, author: bytes) -> list[Kept]:

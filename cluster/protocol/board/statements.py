@@ -10,11 +10,9 @@ from msgspec import Struct
 from cluster.protocol.board.table import RULES, Rule, Sort
 from cluster.protocol.messages.board import NEVER, SignedStatement, Statement, StatementKind
 from cluster.protocol.messages.codec import STATEMENT_PURPOSE, BadMessage, decode, verify_signature
-from cluster.protocol.roster.roster import ClientEntry, NodeEntry, PersonEntry, Roster
+from cluster.protocol.roster.roster import ROLES, Roster
 from curve import tagged_hash
 from policy.budget.elapsed import Moment
-
-_FORMER_ROLES: dict[type, str] = {NodeEntry: "node", ClientEntry: "client", PersonEntry: "person"}
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -101,5 +99,4 @@ def check_signed(signed: SignedStatement, statement: Statement) -> None:
 
 def may_write(roster: Roster, author: bytes, kind: StatementKind) -> bool:
     """Return True if a present or former member has a role that signs this kind."""
-    roles = (_FORMER_ROLES.get(type(entry), "") for entry in roster.former if entry.identity == author)
-    return (roster.role_of(author) or next(roles, "")) in RULES[kind].authors
+    return ROLES.get(type(roster.entry(author))) in RULES[kind].authors

@@ -42,12 +42,10 @@ def vouched_cancellers(board: Board, subject: bytes, wallet_id: bytes) -> list[b
     """
     roster, vouched = board.roster(), list[bytes]()
     cancellers = {kept.author for kept in board.on(StatementKind.CANCELLATION, subject)}
-    for who in sorted(it for it in cancellers if not roster.counts_in(it, wallet_id)):
+    for who in sorted(it for it in cancellers if not roster.standing(it, wallet_id).may_act):
         nodes = _vouchers(board, subject, who)
         others = {node for node in nodes if roster.name_of(node) != roster.name_of(board.me)}
-        if len(set(map(roster.name_of, others))) >= 2 and any(
-            roster.counts_in(it, wallet_id) for it in others
-        ):
+        if len(set(map(roster.name_of, others))) >= 2 and roster.acting(others, wallet_id):
             vouched.append(who)
     return vouched
 

@@ -46,7 +46,7 @@ class Complaints:
             return
         is_first = self._count(self.counts, about, code) == 1
         written = sum(1 for who, _ in self.counts if who == about)
-        if is_first and self._roster.role_of(about) and written <= MAX_STORED:
+        if is_first and self._roster.standing(about).may_act and written <= MAX_STORED:
             turn.store(ComplaintRecord(turn.now.wall_ms, about, code, proof))
 
     def reject(
@@ -56,13 +56,13 @@ class Complaints:
 
         That party may have joined or left in an epoch that only one of the two machines knows.
         """
-        if isinstance(bad, WrongParty) and not self._roster.role_of(bad.party):
+        if isinstance(bad, WrongParty) and not self._roster.standing(bad.party).may_act:
             self._count(self.dropped, about, bad.code)
         else:
             self.add(about, bad.code, turn, proof)
 
     def _count(self, counts: dict[tuple[bytes, str], int], about: bytes, code: str) -> int:
-        key = (about if self._roster.role_of(about) else NO_ID, code)
+        key = (about if self._roster.standing(about).may_act else NO_ID, code)
         if key in counts or len(counts) < MAX_KINDS:
             counts[key] = counts.get(key, 0) + 1
         return counts.get(key, 0)

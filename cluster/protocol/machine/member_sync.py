@@ -117,7 +117,7 @@ class MemberSync:
             if other.release != RELEASE
         }
         lines |= {peer: self.gate.text(peer) for peer in self.gate.refused}
-        return {key: line for key, line in lines.items() if roster.role_of(key)}
+        return {key: line for key, line in lines.items() if roster.standing(key).may_act}
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Store what is new and valid in a peer's message. Call `heard` first."""

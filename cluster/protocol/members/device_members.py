@@ -45,7 +45,7 @@ def parts_of(roster_store: RosterStore, key: bytes) -> tuple[bytes, ...]:
     parts = [member.identity for member in beside(roster_store, key)] if roster.node(key) else []
     if roster.person(key):
         parts += (client.identity for client in roster.clients if client.person == roster.name_of(key))
-    return tuple(part for part in dict.fromkeys(parts) if roster.role_of(part))
+    return tuple(roster.acting(dict.fromkeys(parts)))
 
 
 def _names_of_seat(epoch: Epoch, node: bytes) -> Iterator[str]:

@@ -32,7 +32,7 @@ from cluster.protocol.records.journal import CharterRecord, RosterRecord, Wallet
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import LinkRecord, RosterSplit, SharesKept, StatementRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.roster.roster import Roster, RosterError, digest
+from cluster.protocol.roster.roster import Roster, RosterError, Standing, digest
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import Origin
 
@@ -255,14 +255,16 @@ class RosterStore:
 
     def may_vote(self, identity: bytes) -> bool:
         """Return True if this key may propose changes and vote on them."""
-        return (
-            self.roster.role_of(identity) in {"node", "person"} and identity not in self.roster.only_signing
-        )
+        return self.hears(identity) and self.roster.standing(identity).may_consent
+
+    def voting_nodes(self) -> list[bytes]:
+        """Return the nodes that may vote, in the roster's order."""
+        return [node.identity for node in self.roster.nodes if self.may_vote(node.identity)]
 
     def hears(self, identity: bytes) -> bool:
         """Return True if statements are exchanged with this party. A node that is leaving needs them to deal."""
-        nodes = (*self.roster.nodes, *self.roster.leaving)
-        return self.may_vote(identity) or any(node.identity == identity for node in nodes)
+        is_leaving = self.roster.standing(identity) is Standing.LEAVING
+        return is_leaving or self.roster.role_of(identity) in {"node", "person"}
 
     def obstacle(self, change: Change) -> str:
         """Return why a proposal cannot lead to a new epoch or end a suspension now, or "" if it can."""

@@ -148,9 +148,8 @@ def fewest_acts(
     air_gapped, prefers_carrying = air_gap or ((), False)
     nodes = list(_willing(subject, roster, stances, off, air_gapped))
     requester, wallet_id = roster.person_of(subject.client), subject.wallet.wallet_id
-    people = {
-        p.name: p.roles for p in roster.people if p != requester and roster.counts_in(p.identity, wallet_id)
-    }
+    counted = (person for person in roster.people if roster.standing(person.identity, wallet_id).may_act)
+    people = {person.name: person.roles for person in counted if person != requester}
     quorums = _accepted(subject, nodes) or _accepted(subject, _after_waits(nodes))
     suspended = uncounted(roster, stances)
     trusted = [quorum for quorum in quorums if suspended.isdisjoint(node.name for node in quorum)]

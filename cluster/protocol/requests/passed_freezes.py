@@ -40,9 +40,7 @@ def verified_freezes(freezes: Iterable[SignedMessage], roster: Roster) -> list[P
             opened = open_inner(signed, Kind.FREEZE)
             header, body = opened.header, opened.body
             assert isinstance(body, FreezeRequest)
-            may_freeze = roster.role_of(header.sender) in {"node", "person"} and not roster.has_left(
-                header.sender
-            )
+            may_freeze = roster.role_of(header.sender) in {"node", "person"}
             if may_freeze and header.cluster_id == roster.cluster_id:
                 verified.append(PassedFreeze(signed, header, body))
     return verified

@@ -133,7 +133,7 @@ def answering_keys(question: bytes, roster: Roster) -> list[bytes]:
     """
     request = _unverified(question)
     named = [client.identity for client in clients_called(roster, request.client)]
-    counted = [key for key in named if roster.counts_in(key, request.wallet_id)]
+    counted = roster.acting(named, request.wallet_id)
     keys = list(dict.fromkeys(counted[:1] + named[:1]))
     return keys[:1] if needs_owner(request.wish) else keys
 

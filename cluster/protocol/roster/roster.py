@@ -9,7 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from functools import lru_cache
+from enum import Enum
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Annotated
 
 from mnemonic import Mnemonic
@@ -143,6 +144,33 @@ class ReceiverEntry(Reachable, frozen=True):
     wallet_id: Bytes32 | None = None
 
 
+ROLES: dict[type, str] = {
+    NodeEntry: "node",
+    CoordinatorEntry: "coordinator",
+    ClientEntry: "client",
+    PersonEntry: "person",
+    ReceiverEntry: "receiver",
+    Reachable: "viewer",
+}
+
+
+class Standing(Enum):
+    """A key's place in a wallet or in the cluster, and what it may do there within its role."""
+
+    # may_connect, may_act, may_consent, is_gone
+    MEMBER = True, True, True, False
+    RETIRING = True, True, False, False  # a replaced node, which signs until its successor has a share
+    LEAVING = True, False, False, True  # a removed node, which still deals its share
+    REMOVED = False, False, False, True
+    STRANGER = False, False, False, False
+
+    def __init__(self, may_connect: bool, may_act: bool, may_consent: bool, is_gone: bool) -> None:
+        self.may_connect = may_connect
+        self.may_act = may_act
+        self.may_consent = may_consent
+        self.is_gone = is_gone
+
+
 def _find_entry[E: Entry](entries: tuple[E, ...], identity: bytes) -> E | None:
     for entry in entries:
         if entry.identity == identity:
@@ -150,7 +178,7 @@ def _find_entry[E: Entry](entries: tuple[E, ...], identity: bytes) -> E | None:
     return None
 
 
-class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, dict=True):
     """The members of one cluster and their public keys. `epoch` is the version number of this member list."""
 
     version: Count
@@ -162,9 +190,17 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     clients: Annotated[tuple[ClientEntry, ...], Meta(max_length=64)]
     people: Annotated[tuple[PersonEntry, ...], Meta(max_length=64)]
 
+    @cached_property
+    def _present(self) -> dict[bytes, Entry]:
+        return {entry.identity: entry for entry in reversed(self.everyone)}
+
+    def entry(self, identity: bytes) -> Entry | None:
+        """Return the present or removed party with this identity key, or None. It may no longer count."""
+        return self._present.get(identity) or _find_entry(self.former, identity)
+
     def name_of(self, identity: bytes) -> str:
         """Return the name of an identity key's holder, or a short hex label if the key is not in the roster."""
-        entry = _find_entry((*self.everyone, *self.former), identity)
+        entry = self.entry(identity)
         return f"unknown peer {identity.hex()[:8]}" if entry is None else entry.name
 
     @property
@@ -186,11 +222,6 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     def leaving(self) -> tuple[NodeEntry, ...]:
         """The removed nodes that may still connect, only to deal their shares and to acknowledge the new ones."""
         return ()
-
-    @property
-    def only_signing(self) -> frozenset[bytes]:
-        """The retiring nodes that no wallet keeps for another reason. They have no vote on changes of members."""
-        return frozenset()
 
     @property
     def shares(self) -> tuple[Holders, ...]:
@@ -223,27 +254,23 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         former = (entry for entry in self.former if isinstance(entry, ClientEntry))
         return len({entry.identity for entry in (*self.clients, *former)}) > 1
 
-    def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
-        """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""
-        return bool(self.role_of(identity))
+    def standing(self, identity: bytes, wallet_id: bytes | None = None) -> Standing:
+        """Return a key's standing in a wallet, its worst in any if the id is zeros, or else that in the cluster."""
+        return Standing.MEMBER if identity in self._present else Standing.STRANGER
 
-    def retiring_from(self, wallet_id: bytes) -> frozenset[bytes]:
-        """Return the replaced nodes that sign until this wallet's new shares count, or any's if the id is zeros."""
-        return frozenset()
-
-    def has_left(self, identity: bytes) -> bool:
-        """Return True if a party was removed, and no wallet of this device still keeps it."""
-        return _find_entry(self.former, identity) is not None and not self.role_of(identity)
+    def acting(self, identities: Iterable[bytes], wallet_id: bytes | None = None) -> list[bytes]:
+        """Return those of these keys whose standing lets them act, in the same order."""
+        return [key for key in identities if self.standing(key, wallet_id).may_act]
 
     @property
-    def everyone(self) -> tuple[Entry, ...]:
+    def everyone(self) -> tuple[Reachable, ...]:
         """All entries: nodes, coordinators, clients, approvers, then viewers."""
         return (*self.nodes, *self.coordinators, *self.clients, *self.people, *self.viewers)
 
     @property
     def reachable(self) -> tuple[Reachable, ...]:
         """All parties that may connect: the entries, and then the nodes that are leaving."""
-        return (*self.nodes, *self.coordinators, *self.clients, *self.people, *self.viewers, *self.leaving)
+        return (*self.everyone, *self.leaving)
 
     def node(self, identity: bytes) -> NodeEntry | None:
         """Return the node with this identity key, or None."""
@@ -251,7 +278,7 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def node_ever(self, identity: bytes) -> NodeEntry | None:
         """Return the present or removed node with this identity key, or None. Its word may no longer count."""
-        entry = _find_entry((*self.nodes, *self.former), identity)
+        entry = self.node(identity) or _find_entry(self.former, identity)
         return entry if isinstance(entry, NodeEntry) else None
 
     def client(self, identity: bytes) -> ClientEntry | None:
@@ -284,24 +311,15 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def role_of(self, identity: bytes) -> str:
         """Return `node`, `coordinator`, `client`, `person`, `receiver` or `viewer`, or "" for a stranger's key."""
-        if self.node(identity):
-            return "node"
-        if self.coordinator(identity):
-            return "coordinator"
-        if self.client(identity):
-            return "client"
-        if self.person(identity):
-            return "person"
-        if self.receiver(identity):
-            return "receiver"
-        return "viewer" if _find_entry(self.viewers, identity) else ""
+        return ROLES.get(type(self._present.get(identity)), "")
 
 
 class LaterRoster(Roster, frozen=True):
     """The roster that one device obeys after roster links (`cluster.protocol.members.effective`).
 
     `excluded` has a (wallet id, identity key) for each party that is listed, but is no member for that wallet.
-    `retiring` has such a pair for each replaced node that still signs.
+    `retiring` has such a pair for each replaced node that still signs, and `only_signing` those that no wallet
+    keeps for another reason. Ask `standing` instead of these.
     """
 
     first: Roster
@@ -315,16 +333,24 @@ class LaterRoster(Roster, frozen=True):
     retiring: frozenset[tuple[bytes, bytes]] = frozenset()
     only_signing: frozenset[bytes] = frozenset()
 
-    def retiring_from(self, wallet_id: bytes) -> frozenset[bytes]:
-        """Return the replaced nodes that sign until this wallet's new shares count, or any's if the id is zeros."""
-        return frozenset(key for wallet, key in self.retiring if wallet_id in {wallet, NO_ID})
+    def standing(self, identity: bytes, wallet_id: bytes | None = None) -> Standing:
+        """Return a key's standing. A removed party is a member wherever a wallet still keeps it."""
+        if identity not in self._present or (wallet_id is not None and self._excludes(identity, wallet_id)):
+            if _find_entry(self.leaving, identity):
+                return Standing.LEAVING
+            return Standing.REMOVED if _find_entry(self.former, identity) else Standing.STRANGER
+        if wallet_id is None:
+            return Standing.RETIRING if identity in self.only_signing else Standing.MEMBER
+        return Standing.RETIRING if _is_listed(self.retiring, identity, wallet_id) else Standing.MEMBER
 
-    def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
-        """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""
+    def _excludes(self, identity: bytes, wallet_id: bytes) -> bool:
         if receiver := self.receiver(identity):
-            return receiver.wallet_id == wallet_id
-        is_excluded = any(key == identity and wallet_id in {wallet, NO_ID} for wallet, key in self.excluded)
-        return bool(self.role_of(identity)) and not is_excluded
+            return receiver.wallet_id != wallet_id
+        return _is_listed(self.excluded, identity, wallet_id)
+
+
+def _is_listed(pairs: frozenset[tuple[bytes, bytes]], identity: bytes, wallet_id: bytes) -> bool:
+    return any(key == identity for _, key in pairs) if wallet_id == NO_ID else (wallet_id, identity) in pairs
 
 
 def check_roster(roster: Roster, *, is_nodes_checked: bool = False) -> None:

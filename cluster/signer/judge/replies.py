@@ -36,8 +36,7 @@ def approvers_said(
     Suspending or removing an approver voids their approvals. Their rejections stand, except of a rescue.
     """
     for reply in replies.people:
-        entries = (*roster.people, *roster.former)
-        person = next((entry for entry in entries if entry.identity == reply.identity), None)
+        person = roster.person(reply.identity) or roster.entry(reply.identity)
         is_suspended = suspensions.fault(reply.identity, subject.wallet.wallet_id)
         if is_suspended and (reply.yes or (profile is not None and is_rescue(profile, subject.spend))):
             continue

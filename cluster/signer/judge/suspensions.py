@@ -26,14 +26,15 @@ class Suspensions:
 
     def fault(self, identity: bytes, wallet_id: bytes = NO_WALLET) -> str:
         """Return the code for why a party's word is void in a wallet, or "". `NO_WALLET` stands for all wallets."""
-        if not self._roster.counts_in(identity, wallet_id):
+        if not self._roster.standing(identity, wallet_id).may_act:
             return NOT_A_MEMBER
         return SUSPENDED if identity in self.keys else ""
 
     def heeded(self, identities: Iterable[bytes], wallet_id: bytes) -> frozenset[bytes]:
         """Return the parties whose objections count in a wallet."""
-        return frozenset(identity for identity in identities if not self.fault(identity, wallet_id))
+        return frozenset(self._roster.acting(identities, wallet_id)) - self.keys
 
     def counted(self, identities: Iterable[bytes], wallet_id: bytes = NO_WALLET) -> frozenset[bytes]:
         """Return the parties whose consents count in a wallet. A retiring node's have passed to its successor."""
-        return self.heeded(identities, wallet_id) - self._roster.retiring_from(wallet_id)
+        consenting = (key for key in identities if self._roster.standing(key, wallet_id).may_consent)
+        return frozenset(consenting) - self.keys

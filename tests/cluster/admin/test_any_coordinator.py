@@ -347,7 +347,7 @@ def half_replaced(world):
     world.t = 3
     cold = world.make_wallet(1, "cold").wallet_id
     changed(world, world.edits(world.newcomer("heir", "client", name=HOME, replaces=HOME)))
-    assert [world.node("node1").roster.counts_in(world.key(HOME), each) for each in (hot, cold)] == [
+    assert [world.node("node1").roster.standing(world.key(HOME), each).may_act for each in (hot, cold)] == [
         False,
         True,
     ]

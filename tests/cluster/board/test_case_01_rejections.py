@@ -3,7 +3,7 @@
 import pytest
 from worlds.rejecting import QUORUM, Firm
 
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.roster import Roster, Standing
 
 
 @pytest.mark.parametrize("survivor", ["node0", "ann"])
@@ -26,10 +26,14 @@ def test_a_rejection_binds_a_node_that_learns_only_later_that_its_author_counts(
     firm.missed()
     firm.forget()
     firm.stop("node0")
-    ann, counts_in = firm.world.key("ann"), Roster.counts_in
+    ann, standing = firm.world.key("ann"), Roster.standing
     with monkeypatch.context() as earlier:
         earlier.setattr(
-            Roster, "counts_in", lambda roster, who, wallet: who != ann and counts_in(roster, who, wallet)
+            Roster,
+            "standing",
+            lambda roster, who, wallet=None: (
+                Standing.STRANGER if who == ann and wallet else standing(roster, who, wallet)
+            ),
         )
         firm.start(*QUORUM)
     assert not firm.kept(QUORUM[0])

@@ -7,7 +7,7 @@ from worlds.suppliers import COOLDOWN_MS, DAY_MS, SupplierWorld, with_rule
 from cluster.protocol.board.vetoes import vouch, vouched_cancellers
 from cluster.protocol.messages.board import NEVER, StatementKind
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.roster.roster import Roster, Standing
 from cluster.signer.node.owner_commands import Answer
 
 POLICY = with_rule("cooldown: 48h, cancel: [treasurer, any-node]")
@@ -25,7 +25,7 @@ def loosen_and_go_off(world):
 def remove(world, member):
     world.vote(world.propose_members("ann", world.edits(removed=[member])), "ben", "node0", "node1")
     world.wait(20 * DAY_MS)
-    assert world.node("node0").roster.has_left(world.key(member))
+    assert world.node("node0").roster.standing(world.key(member)).is_gone
 
 
 def come_back(world):
@@ -65,7 +65,13 @@ def test_a_node_that_has_left_is_a_witness_only_beside_a_member(gone, counts, mo
     world.answer("node1", Answer(change_id, False))
     world.settle()
     keys = set(map(world.key, gone))
-    monkeypatch.setattr(Roster, "counts_in", lambda roster, who, wallet_id: who not in keys)
+    monkeypatch.setattr(
+        Roster,
+        "standing",
+        lambda roster, who, wallet_id=None: (
+            Standing.REMOVED if who in keys and wallet_id else Standing.MEMBER
+        ),
+    )
     vouched = vouched_cancellers(world.coordinator.board, change_id, NO_WALLET)
     assert vouched == [world.key("node1")] * counts
 

@@ -94,10 +94,8 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
 
 
 def _signing_wallets(run: OfflineRun) -> list[Wallet]:
-    node = run.node
-    return [
-        w for w in node.keygen.wallets.values() if w.may_sign and node.roster.counts_in(node.me, w.wallet_id)
-    ]
+    roster, wallets = run.node.roster, run.node.keygen.wallets.values()
+    return [w for w in wallets if w.may_sign and roster.standing(run.node.me, w.wallet_id).may_act]
 
 
 def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:

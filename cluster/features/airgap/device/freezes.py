@@ -15,7 +15,8 @@ def warn_of_freezes(run: OfflineRun, owner: Owner) -> None:
     for freeze in verified_freezes(run.brought.bundle.freezes, node.roster):
         issuer = freeze.header.sender
         for wallet_id in node.keygen.wallets:
-            if freeze.header.wallet_id in {wallet_id, NO_WALLET} and node.roster.counts_in(issuer, wallet_id):
+            is_covered = freeze.header.wallet_id in {wallet_id, NO_WALLET}
+            if is_covered and node.roster.standing(issuer, wallet_id).may_act:
                 left_ms = freeze.left_ms(run.now.wall_ms, node.freezes.received.most_ms(wallet_id))
                 longest_ms[wallet_id, issuer] = max(left_ms, longest_ms.get((wallet_id, issuer), 0))
     for (wallet_id, issuer), left_ms in longest_ms.items():

@@ -76,7 +76,9 @@ class VerifiedBundle:
         with rejecting_bad_messages():
             header, bundle, messages = read_bundle(signed, roster, me)
             # A wallet may keep a removed node that this device, which lacks the wallet, does not count.
-            reports = [item for item in bundle.reserved if not roster.has_left(header_of(item.letter).sender)]
+            reports = [
+                it for it in bundle.reserved if not roster.standing(header_of(it.letter).sender).is_gone
+            ]
             reserved = dict(read_reserved(item, roster, me, header.request_id) for item in reports)
             asked = (
                 header_of(item.body.request.letter) for item in messages if isinstance(item.body, Propose)

@@ -68,7 +68,7 @@ def check_shares(run: OfflineRun) -> None:
     wallet = node.keygen.wallets.get(header.wallet_id)
     if wallet is None:
         return  # the node refuses the request
-    if not node.roster.counts_in(node.me, wallet.wallet_id):
+    if not node.roster.standing(node.me, wallet.wallet_id).may_act:
         raise Refused(
             f"this device is no longer a member of wallet {wallet.charter.name}, and signs none of its payments",
             code="signer-removed",

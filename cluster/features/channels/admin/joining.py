@@ -50,7 +50,7 @@ def _needs(node: Node, subject: bytes) -> MemberNeeds:
         roster.name_of(key)
         for key in (*outside, *(client.identity for client in roster.clients))
         if host is not None and not dealer_fault(roster, host.identity, key)
-        if not roster.has_left(key) and key not in node.judge.suspensions.keys
+        if not roster.standing(key).is_gone and key not in node.judge.suspensions.keys
     ]
     by_oracles = bool(own and own.oracles and own.oracles.by_filters)
     is_local = all(entry.endpoint.startswith(_LOOPBACK) for entry in roster.coordinators)

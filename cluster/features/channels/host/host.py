@@ -260,7 +260,7 @@ class Host:
 
     def _serve_receiver(self, wallet: HostedWallet, message: Message, turn: Turn) -> None:
         header = message.header
-        if not self._context.roster.counts_in(header.sender, header.wallet_id):
+        if not self._context.roster.standing(header.sender, header.wallet_id).may_act:
             return
         if header.kind is Kind.CHANNEL_REQUEST:
             request = _read(message, Request)

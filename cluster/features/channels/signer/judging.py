@@ -382,7 +382,7 @@ class Judging:
             wallet_id,
         ):
             raise Refusal(tags.REQUEST, "the client's request is for something else, or for another wallet")
-        if roster.client(header.sender) is None or not roster.counts_in(header.sender, wallet_id):
+        if roster.client(header.sender) is None or not roster.standing(header.sender, wallet_id).may_act:
             raise Refusal(tags.CLIENT, "the request is not from a client of the roster")
         if header.expires_at_ms < turn.now.wall_ms:
             raise Refusal(tags.REQUEST, "the client's request has expired", "run the command again")

@@ -96,5 +96,5 @@ def _dealers(plan: WalletProposal, roster: Roster) -> tuple[str, ...]:
     proposers = (stored_message(request).header.sender for request in plan.request)
     # From the first roster, so that no later change adds a dealer whom the owner's prompt did not name.
     signers = (node.identity for node in roster.first.nodes if node.role == AIR_GAPPED_ROLE)
-    outside = (key for key in signers if plan.charter.participant(key) is None and not roster.has_left(key))
+    outside = (key for key in roster.acting(signers) if plan.charter.participant(key) is None)
     return tuple(map(roster.name_of, (*proposers, *outside)))

@@ -101,7 +101,7 @@ class Withdrawals:
         """Return True if any tier heeds this approver. A booking does not say which tier approved it."""
         roster, wallet_id = self._membership.roster, self._membership.wallet_id
         person, profile = roster.person(identity), self._judge.profiles.profile_for(wallet_id)
-        if person is None or profile is None or not roster.counts_in(identity, wallet_id):
+        if person is None or profile is None or not roster.standing(identity, wallet_id).may_act:
             return False
         tiers = (*profile.tiers, *(profile.base.tiers if profile.base else ()))
         return any(heeds(tier.then, person.roles) for tier in tiers)

@@ -100,7 +100,7 @@ class NodeOracle:
 
     def _attest(self, query: AttestationsQuery, now: Now) -> AttestationsAnswer | None:
         now_s = now.monotonic_ms / 1000
-        if not self._node.roster.role_of(query.asker) or self._coins.silence(now):
+        if not self._node.roster.standing(query.asker).may_act or self._coins.silence(now):
             return None
         bucket = self._askers.setdefault(query.asker, Bucket(_ASKER_PER_SECOND, _ASKER_AT_ONCE, now_s))
         if bucket.refill(now_s) < QUERY_COST + query.count:

@@ -75,7 +75,7 @@ class _PendingCoordinator:
         is_due = now.monotonic_ms >= self._answered_at_ms.get(sender, -PAUSE_MS) + PAUSE_MS
         if heard is not None and (is_due or heard.links):
             self.take(Offer(heard.links, heard.statements), now)
-        if is_due and self.roster_store.roster.role_of(sender):
+        if is_due and self.roster_store.roster.standing(sender).may_act:
             self._answered_at_ms[sender] = now.monotonic_ms
             theirs = None if heard is None else heard.inventory
             reply = members_for(self.roster_store, theirs, with_statements=self.roster_store.may_vote(sender))

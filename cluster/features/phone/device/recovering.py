@@ -77,7 +77,7 @@ def again(
     keys = seed.keys(roster.network)
     identity = keys.identity().public
     node = roster.node(identity)
-    if roster.has_left(identity):
+    if roster.standing(identity).is_gone:
         raise removed_error(roster.name_of(identity))
     if node is None and roster.role_of(identity) != "person":
         raise ConfigError(

@@ -97,7 +97,7 @@ class Running:
             await self._rebuild(self._machine.roster)
 
     async def _rebuild(self, roster: Roster) -> None:
-        if not roster.role_of(self.rescuer):
+        if not roster.standing(self.rescuer).may_act:
             self.rescuer = b""
         self._machine = self._build(roster, self.rescuer)
         self.coordinator = self.rescuer or coordinator_of(self._journal, roster)

@@ -67,7 +67,7 @@ class PhoneBackups:
                 self._file(name).unlink(missing_ok=True)
             elif (
                 holder
-                and not roster.has_left(holder)
+                and not roster.standing(holder).is_gone
                 and (not exists(marker) or read_private(marker) != holder)
             ):
                 self._set_aside(name)

@@ -61,7 +61,7 @@ class Intake:
         """
         inner = open_inner(request, Kind.REQUEST)
         coordinator = message.header.sender
-        if self._roster.has_left(inner.header.sender):  # the coordinator may not know that yet
+        if self._roster.standing(inner.header.sender).is_gone:  # the coordinator may not know that yet
             self._send_unstored(inner.header, coordinator, (NOT_A_MEMBER,), turn)
             return
         check_asker(self._roster, inner)

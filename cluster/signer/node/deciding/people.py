@@ -31,7 +31,7 @@ class People:
 
     def receive(self, message: Message, signed_reply: SignedMessage, turn: Turn) -> None:
         """Verify, store and acknowledge an approver's approval of a request. Raises BadMessage if it is invalid."""
-        if self._roster.has_left(open_inner(signed_reply, Kind.PERSON_SAYS).header.sender):
+        if self._roster.standing(open_inner(signed_reply, Kind.PERSON_SAYS).header.sender).is_gone:
             return  # the coordinator may not know that yet
         reply = read_approval_by_person(signed_reply, self._roster, turn.now.wall_ms)
         if (ended := self._tickets.trace(message.header.request_id)) is not None:
@@ -45,7 +45,7 @@ class People:
             wallet_id=subject.wallet.wallet_id,
             spend_id=subject.spend_id,
         )
-        if not self._roster.counts_in(reply.header.sender, subject.wallet.wallet_id):
+        if not self._roster.standing(reply.header.sender, subject.wallet.wallet_id).may_act:
             return  # a member of other wallets only has no say in this one's payments
         if self._tickets.people.is_newer(reply):
             self._store_reply(ticket, reply, turn)
@@ -75,7 +75,7 @@ class People:
     def _receive_late(self, ended: TicketTrace, reply: Message, turn: Turn) -> None:
         """Take an approval of an ended request, which can only take back a refusal from before the board."""
         said, precedents = self._said(reply, turn), self._tickets.precedents
-        if ended.spend_id == NO_ID or not self._roster.counts_in(said.party, ended.wallet_id):
+        if ended.spend_id == NO_ID or not self._roster.standing(said.party, ended.wallet_id).may_act:
             return
         check_person_about(
             reply, request_id=ended.request_id, wallet_id=ended.wallet_id, spend_id=ended.spend_id

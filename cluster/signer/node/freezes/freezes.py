@@ -165,7 +165,7 @@ class FreezeHandler:
 
     def _receive(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> bool:
         header, issuer = inner.header, inner.header.sender
-        if self._roster.has_left(issuer):
+        if self._roster.standing(issuer).is_gone:
             return False  # the coordinator may not know that yet
         if issuer == self._me or self._roster.role_of(issuer) not in {"node", "person"}:
             raise WrongParty(

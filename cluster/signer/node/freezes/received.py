@@ -73,7 +73,7 @@ class ReceivedFreezes:
         header, wallet_id = freeze.header, freeze.header.wallet_id
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
             return "freeze-wallet"
-        if wallet_id != NO_WALLET and not self._roster.counts_in(header.sender, wallet_id):
+        if wallet_id != NO_WALLET and not self._roster.standing(header.sender, wallet_id).may_act:
             return "freeze-not-member"
         if self._judge.holds.find(wallet_id, header.sender, freeze.body.freeze_id):
             return "frozen"
@@ -91,7 +91,7 @@ class ReceivedFreezes:
         last = self._judge.holds.last_by(wallet_id, header.sender)
         if last is None or heard_ms >= last.heard_ms + ONCE_IN_MS:
             return False
-        if self._roster.counts_in(self._me, wallet_id):
+        if self._roster.standing(self._me, wallet_id).may_act:
             return True
         # The policy clock of a node that has left the wallet lags, so it counts the days as the issuer dated them.
         last_header = header_of(self.latest[wallet_id, header.sender].word.letter)
@@ -131,7 +131,7 @@ class ReceivedFreezes:
         if entry.freeze_id != hold.freeze_id or until_ms <= self._judge.budget_time(turn.now):
             return
         is_early = self._is_early(header_of(entry.word.letter), wallet_id, hold.heard_ms)
-        if not is_early and self._roster.counts_in(hold.issuer, wallet_id):
+        if not is_early and self._roster.standing(hold.issuer, wallet_id).may_act:
             times = {"at_ms": turn.now.wall_ms, "heard_ms": hold.heard_ms, "until_ms": until_ms}
             self._store(replace(entry, sure=hold.sure, **times), wallet_id, turn)
 
@@ -156,7 +156,7 @@ class ReceivedFreezes:
         if (
             code != "freeze-wallet"
             and wallet_id != NO_WALLET
-            and not self._roster.counts_in(issuer, wallet_id)
+            and not self._roster.standing(issuer, wallet_id).may_act
         ):
             return "freeze-not-member", 0
         hold = holds.find(wallet_id, issuer, freeze.body.freeze_id)
@@ -182,7 +182,7 @@ class ReceivedFreezes:
         The wallet stays frozen for signing, so a thief who sets that clock gains only an approved dealing.
         """
         holds, policy_ms = self._judge.holds, self._judge.budget_time(turn.now)
-        if holds.own(wallet_id) or self._roster.counts_in(self._me, wallet_id):
+        if holds.own(wallet_id) or self._roster.standing(self._me, wallet_id).may_act:
             return False
         for hold in (hold for hold in holds.of(wallet_id) if hold.left_ms(policy_ms)):
             word = self.latest[wallet_id, hold.issuer].word

@@ -308,7 +308,7 @@ class MemberHandler:
             self._note_holders(change, turn)
         for key in change.body.edits.removed if yes else ():
             works = self.roster_store.history.current.still_works(key, change.body.edits)
-            if self.roster_store.roster.role_of(key) and key != self.roster_store.me and not works:
+            if self.roster_store.roster.standing(key).may_act and key != self.roster_store.me and not works:
                 self.suspend(key, turn)
         if yes and not self.standing(change, turn.now).wait_ms:
             turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, True))
@@ -327,7 +327,7 @@ class MemberHandler:
         """Void a member's requests and approvals at this node, at once. A repeat changes nothing."""
         if key == self.roster_store.me:
             raise ValueError("a node cannot suspend itself; run `assent freeze` to stop it from signing")
-        if not self.roster_store.roster.role_of(key):
+        if not self.roster_store.roster.standing(key).may_act:
             raise ValueError("that party is not in the roster")
         # A repeat makes a restored suspension the owner's own, which no late release ends.
         if key not in self._judge.suspensions.keys or self._judge.restored.on(HoldKind.SUSPENSION, key):

@@ -123,7 +123,8 @@ class KeygenHandler:
     def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
         inner = open_inner(request, Kind.KEYGEN_REQUEST)
         client = inner.header.sender
-        if self._roster.client(client) is None and not self._roster.has_left(client):
+        is_gone = self._roster.standing(client).is_gone
+        if self._roster.client(client) is None and not is_gone:
             raise WrongParty("keygen-stranger", "the proposal is not from an enrolled client", client)
         if inner.header.cluster_id != self._roster.cluster_id:
             raise BadMessage("letter-cluster", "the proposal belongs to another cluster")
@@ -135,10 +136,9 @@ class KeygenHandler:
             if inner.header.expires_at_ms < turn.now.wall_ms:
                 self._reply_fault(message, "keygen-expired", (), turn)  # lateness is not misbehaviour
                 return
-            if client in self._suspensions.keys or self._roster.has_left(client):
+            if client in self._suspensions.keys or is_gone:
                 # A thief's proposals would leave no room for the wallet to which the coins must move.
-                code = NOT_A_MEMBER if self._roster.has_left(client) else SUSPENDED
-                self._reply_fault(message, code, (), turn)
+                self._reply_fault(message, NOT_A_MEMBER if is_gone else SUSPENDED, (), turn)
                 return
             try:
                 charter = self._plans.consider(charter_bytes, turn.now.wall_ms)

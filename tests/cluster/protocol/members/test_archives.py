@@ -222,10 +222,13 @@ def test_a_newcomer_learns_the_removals_of_a_rival_that_lost(story):
     plan = Plan(
         backup.roster, backup.links, world.key("node1"), Proposal(1, Edits((dora,))), bytes(32), bytes(32)
     )
-    assert plan.roster_store(b"").roster.has_left(world.key("till"))
+    assert plan.roster_store(b"").roster.standing(world.key("till")).is_gone
     for pending, later in ((plan, ()), (replace(plan, links=()), backup.links)):
         roster_store = RosterStore.of(Pending(1, pending).records(dora.identity, later, 0), dora.identity)
-        assert (roster_store.roster.has_left(world.key("till")), roster_store.history.final.number) == (
+        assert (
+            roster_store.roster.standing(world.key("till")).is_gone,
+            roster_store.history.final.number,
+        ) == (
             True,
             3,
         )
@@ -347,7 +350,7 @@ def test_a_former_clients_request_is_listed_only_if_it_was_signed(story):
     final = Final(signatures=kept.signatures, transaction=kept.transaction, signers=kept.signers)
     signed = ActivityEntry(world.paid.subject.request_id, world.paid.request, (), (), final)
     [listed] = read_activity([signed], world.wallet, roster, 0)
-    assert roster.has_left(listed.subject.client)
+    assert roster.standing(listed.subject.client).is_gone
     assert roster.name_of(listed.subject.client) == "client"
     assert not read_activity([replace(signed, final=None)], world.wallet, roster, 0)
 

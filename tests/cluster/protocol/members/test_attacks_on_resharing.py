@@ -152,7 +152,7 @@ def test_a_stalled_resharing_keeps_no_removed_key_in(world):
     assert world.holders("node0", world.wallet)[1] == ("node0", "node1", "node2")
     for seat in ("node0", "node2", "coord"):
         roster = world.seats[seat].machine.roster
-        assert roster.has_left(world.key("node1")) and not roster.leaving
+        assert roster.standing(world.key("node1")).is_gone and not roster.leaving
     assert world.signers(world.wallet, "node2") is None
 
 
@@ -165,7 +165,10 @@ def test_a_small_quorum_neither_adds_a_node_to_a_larger_wallet_nor_removes_one()
     assert world.holders("node2", world.wallet)[1][-2:] == ("new", "new2")
     assert world.holders("node2", cold) == (4, tuple(f"node{i}" for i in range(5)))
     roster = world.node("node2").roster
-    assert [roster.counts_in(world.key(seat), cold.wallet_id) for seat in ("node4", "new")] == [True, False]
+    assert [roster.standing(world.key(seat), cold.wallet_id).may_act for seat in ("node4", "new")] == [
+        True,
+        False,
+    ]
 
 
 def test_nodes_that_a_small_quorum_added_do_not_help_it_to_remove_from_a_larger_wallet():
@@ -181,7 +184,7 @@ def test_nodes_that_a_small_quorum_added_do_not_help_it_to_remove_from_a_larger_
         [replace(forger.link(proposal, world.roster_store("node4").history.current), acknowledgements=())],
     )
     assert world.epochs("node4") == {3}
-    assert world.node("node4").roster.counts_in(world.key("ann"), cold.wallet_id)
+    assert world.node("node4").roster.standing(world.key("ann"), cold.wallet_id).may_act
 
 
 def test_a_removed_node_no_longer_counts_towards_the_quorum(world):
@@ -455,7 +458,7 @@ def test_an_earlier_threshold_gives_later_holders_no_power_to_remove():
     )
     forger.deliver("node0", [replace(link, acknowledgements=())])
     assert world.epochs("node0") == {3}
-    assert world.node("node0").roster.counts_in(world.key("ann"), world.wallet.wallet_id)
+    assert world.node("node0").roster.standing(world.key("ann"), world.wallet.wallet_id).may_act
 
 
 def test_an_earlier_change_cannot_be_proposed_again_to_lower_the_threshold_unseen(world):

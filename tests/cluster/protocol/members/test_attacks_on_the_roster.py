@@ -155,7 +155,7 @@ def test_a_small_quorum_neither_adds_to_a_larger_wallet_nor_removes_from_it():
     change = world.change(world.edits(cara, removed=["eve"]), "node0", "node1")
     world.admit("cara", cara)
     roster = world.node("node4").roster
-    assert [roster.counts_in(world.key(p), cold.wallet_id) for p in ("ben", "eve", "cara")] == [
+    assert [roster.standing(world.key(p), cold.wallet_id).may_act for p in ("ben", "eve", "cara")] == [
         True,
         True,
         False,
@@ -166,7 +166,7 @@ def test_a_small_quorum_neither_adds_to_a_larger_wallet_nor_removes_from_it():
 
     world.vote(change, "node2", "node3")
     world.settle(6_000)
-    assert world.node("node4").roster.has_left(world.key("ben"))
+    assert world.node("node4").roster.standing(world.key("ben")).is_gone
     assert world.is_signed(world.ask(wallet=cold), "ann", "cara")
 
 
@@ -365,7 +365,7 @@ def test_a_late_rival_does_not_readmit_a_removed_key(world):
     longer = forger.link(forger.proposal("node2", world.edits(world.newcomer("b", "viewer")), 2), parent)
     forger.deliver("node0", [rival, longer])
     assert world.key("clerk") in world.current().members
-    assert world.node("node0").roster.has_left(world.key("clerk"))
+    assert world.node("node0").roster.standing(world.key("clerk")).is_gone
 
 
 def test_stolen_seeds_cannot_fork_behind_a_final_epoch(world):

@@ -53,7 +53,7 @@ def test_a_recovered_node_waits_for_the_epoch_that_a_peer_reports(world):
     world.carry("node1", "node0")
     world.settle(16_000)
     assert not is_held(world)
-    assert world.node("node0").roster.has_left(world.key("client"))
+    assert world.node("node0").roster.standing(world.key("client")).is_gone
 
 
 def test_a_quarantine_ends_only_once_the_node_has_caught_up(world):

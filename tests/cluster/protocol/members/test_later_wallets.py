@@ -44,7 +44,7 @@ def later_wallet(world, t, without=""):
 def counts_at(world, seat, wallet):
     """Return the answers of all running members to whether a party counts in a wallet."""
     members = (world._by_key[member.identity] for member in wallet.charter.members)
-    return {world.node(name).roster.counts_in(world.key(seat), wallet.wallet_id) for name in members}
+    return {world.node(name).roster.standing(world.key(seat), wallet.wallet_id).may_act for name in members}
 
 
 @pytest.mark.parametrize("way", [Exit.LOST, Exit.STOLEN])
@@ -107,7 +107,7 @@ def test_a_successor_repeats_nothing_that_an_older_wallet_still_waits_for():
     succeed(world, "node1", "node0", "node2", "node3")
     assert counts_at(world, "dora", later_wallet(world, 2)) == {False}
     assert world.key("new1") not in world.roster_store("node0").history.signers(change)
-    assert not world.node("node0").roster.counts_in(world.key("dora"), strict.wallet_id)
+    assert not world.node("node0").roster.standing(world.key("dora"), strict.wallet_id).may_act
 
 
 def test_a_successor_repeats_nothing_that_its_owner_has_refused():
@@ -145,7 +145,7 @@ def test_a_node_and_its_successor_count_once_in_a_removal():
     link = forger.link(removal, world.roster_store("node0").history.current)
     forger.deliver("node0", [replace(link, acknowledgements=())])
     assert world.epochs("node0") == {3}
-    assert world.node("node0").roster.counts_in(world.key("ann"), wallet.wallet_id)
+    assert world.node("node0").roster.standing(world.key("ann"), wallet.wallet_id).may_act
 
 
 def test_a_later_wallet_waits_for_nothing_about_a_party_that_has_left():

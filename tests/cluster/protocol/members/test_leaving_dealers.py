@@ -12,6 +12,7 @@ from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.members import ShareDealt
 from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Standing
 from cluster.signer.node.owner_commands import Freeze
 
 
@@ -132,7 +133,9 @@ def test_a_retiring_node_that_still_signs_ends_no_freeze_by_its_own_clock():
     edits = world.node_edits("node1", world.new_node("new", replaces="node0"), node0=Exit.RETIRED)
     world.vote(world.propose_members("node1", edits), "node0", "node2")
     world.wait(15 * DAY_MS)
-    assert world.node("node0").roster.retiring_from(world.wallet.wallet_id) == {world.key("node0")}
+    assert (
+        world.node("node0").roster.standing(world.key("node0"), world.wallet.wallet_id) is Standing.RETIRING
+    )
     world.answer("node2", Freeze(world.wallet.wallet_id, everywhere_ms=DAY_MS))
     assert world.run(lambda: is_frozen_at_node0(world), ms=1_000)
     for name in world.node_names:
@@ -146,7 +149,7 @@ def test_a_removed_member_of_a_channel_wallet_ends_no_freeze_by_its_own_clock():
     world = Changing(3, 4).accept()
     world.approve(world.replacement("node0", way=Exit.RENEWED))
     member = world.key("node0"), world.wallet.wallet_id
-    assert world.run(lambda: not world.node("node0").roster.counts_in(*member), ms=70_000)
+    assert world.run(lambda: not world.node("node0").roster.standing(*member).may_act, ms=70_000)
     world.answer("node2", Freeze(world.wallet.wallet_id, everywhere_ms=DAY_MS))
     assert world.run(lambda: is_frozen_at_node0(world), ms=5_000)
     for name in (*world.node_names, HOST):

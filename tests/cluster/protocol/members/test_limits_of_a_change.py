@@ -69,7 +69,7 @@ class Links:
         return history.epochs[histories.id_of(link)]
 
     def counts(self, seat):
-        return self.roster_store.roster.counts_in(self.world.key(seat), self.cold.wallet_id)
+        return self.roster_store.roster.standing(self.world.key(seat), self.cold.wallet_id).may_act
 
 
 @pytest.fixture
@@ -164,7 +164,7 @@ def test_only_a_wallets_own_members_admit_a_newcomer_to_it(links):
     till = links.world.edits(links.world.newcomer("till", "client"))
     for signatures, counts in ((3, False), (4, True)):
         links.add(till, signatures, links.first)
-        assert links.roster_store.roster.counts_in(links.world.key("till"), own.wallet_id) == counts
+        assert links.roster_store.roster.standing(links.world.key("till"), own.wallet_id).may_act == counts
 
 
 def test_an_unsigned_link_does_not_make_a_device_verify_a_wallet(links, monkeypatch):
@@ -249,7 +249,7 @@ def test_a_new_wallet_does_not_readmit_a_removed_party():
         world.snapshot(name)
         world.restart(name)
         roster = world.seats[name].machine.roster
-        assert roster.has_left(world.key("clerk")) and roster.has_left(world.key("ben"))
+        assert roster.standing(world.key("clerk")).is_gone and roster.standing(world.key("ben")).is_gone
         assert roster_store_of(roster_store_copy(world.roster_store(name))).roster == roster
 
 
@@ -285,9 +285,11 @@ def test_a_link_can_be_completed_although_its_proposer_is_suspended():
     world.vote(change, "node0", "node1")
     world.wait(15 * DAY_MS)
     assert world.epochs() == {2}
-    assert not world.node("node2").roster.has_left(world.key("ben"))  # the suspension ended that approval
+    assert (
+        not world.node("node2").roster.standing(world.key("ben")).is_gone
+    )  # the suspension ended that approval
     world.vote(change, "node2")
-    assert world.node("node2").roster.has_left(world.key("ben"))
+    assert world.node("node2").roster.standing(world.key("ben")).is_gone
 
 
 def test_an_approver_is_not_warned_of_a_former_clients_request():

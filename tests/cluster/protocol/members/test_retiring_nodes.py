@@ -21,7 +21,7 @@ from cluster.devices.taking import is_common
 from cluster.protocol.members.exchange import everything
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.roster.roster import wallet_keys
+from cluster.protocol.roster.roster import Standing, wallet_keys
 from cluster.protocol.wallets.charter import CharterMember
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 
@@ -55,7 +55,7 @@ def force(world, edits, parent):
 
 
 def is_out(world):
-    return not world.node("node1").roster.counts_in(world.key("node0"), world.wallet.wallet_id)
+    return not world.node("node1").roster.standing(world.key("node0"), world.wallet.wallet_id).may_act
 
 
 def test_a_retiring_node_signs_only_when_the_others_are_too_few():
@@ -191,7 +191,7 @@ def test_a_wallet_of_all_staying_nodes_is_common_while_one_retires(monkeypatch):
     charter = replace(world.charter(1, "second"), members=members)
     monkeypatch.setattr(world, "charter", lambda *_: charter)
     wallet = world.make_wallet()
-    assert world.roster_store("client").roster.only_signing
+    assert world.roster_store("client").roster.standing(world.key("node0")) is Standing.RETIRING
     assert is_common(wallet, world.roster_store("client"))
 
 

@@ -148,7 +148,7 @@ def test_neither_a_removal_nor_a_resharing_waits_for_a_final_epoch(raced):
     edits = raced.node_edits("node0", raced.new_node("new", replaces="node2"), node2=Exit.LOST)
     raced.change_nodes(edits, OPEN, "node0", "node1")
     assert raced.roster_store("node0").history.final.number == 1
-    assert raced.node("node0").roster.has_left(raced.key("node2"))
+    assert raced.node("node0").roster.standing(raced.key("node2")).is_gone
     assert raced.is_final("node0", raced.wallet)
     assert raced.signers(raced.wallet, "node1") == {"node0", "new"}
 

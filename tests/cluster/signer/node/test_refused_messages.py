@@ -600,7 +600,7 @@ def test_the_late_messages_of_removed_members_change_nothing_and_blame_nobody():
     world.settle()
     world.vote(world.propose_members("node1", world.edits(removed=["client", "ann"])), "node2")
     world.wait(8 * DAY_MS)
-    assert all(world.node("node0").roster.has_left(world.key(name)) for name in ("client", "ann"))
+    assert all(world.node("node0").roster.standing(world.key(name)).is_gone for name in ("client", "ann"))
     scene = SimpleNamespace(world=world, evil=EvilCoordinator(world))
 
     proposal = written(scene, "client", Kind.KEYGEN_REQUEST, KeygenRequest(encode(world.charter())))

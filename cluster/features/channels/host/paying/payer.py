@@ -262,7 +262,7 @@ class Payer:
         outer, roster = message.header, self._wallet.context.roster
         client = header_of(request.letter).sender
         # A client that has taken new keys keeps its name, and must still learn how its earlier requests ended.
-        if not (roster.has_left(client) and roster.name_of(client) == roster.name_of(outer.sender)):
+        if not (roster.standing(client).is_gone and roster.name_of(client) == roster.name_of(outer.sender)):
             client = outer.sender
         found = self._ledger.open.get(payment_id) or self._arrivals.find(client, payment_id)
         if found is not None and found.client == client:

@@ -152,7 +152,7 @@ class Removals:
         is_forgotten = dossier.made_at_ms <= self._node.past.restored_ms
         is_forgotten &= dossier.proposer not in self._judge.suspensions.keys
         was_missed = dossier.expires_at_ms <= turn.now.wall_ms and any(map(self._removers, targets))
-        is_old = is_forgotten or was_missed or self._node.roster.has_left(dossier.proposer)
+        is_old = is_forgotten or was_missed or self._node.roster.standing(dossier.proposer).is_gone
         return is_old and len(self.witnesses(dossier)) >= 2
 
     def _remove(self, target: _Target, turn: Turn, *, is_vouched: bool) -> None:

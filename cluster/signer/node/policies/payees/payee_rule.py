@@ -137,7 +137,7 @@ class PayeeRule(Part):
         return self._progress(dossier, profile, turn)
 
     def _cancelled(self, dossier: Dossier, rule: ChangeRule) -> PayeeReport | None:
-        heeded = [who for who in dossier.said(yes=False) if self._roster.counts_in(who, dossier.wallet_id)]
+        heeded = self._roster.acting(dossier.said(yes=False), dossier.wallet_id)
         if heeded and not self._owner_loosens(dossier, rule):
             heeded = list(self._judge.suspensions.heeded(heeded, dossier.wallet_id))
         for who in sorted(heeded):
@@ -273,7 +273,7 @@ class PayeeRule(Part):
         if self._me in lowering.changed_at() or lowering.replies.get(self._me):
             return True
         counted = self._judge.suspensions.counted(lowering.consenters, lowering.wallet_id)
-        lacks_one = any(who not in counted or self._roster.has_left(who) for who in lowering.consenters)
+        lacks_one = not counted.issuperset(lowering.consenters)
         is_vouched = rule.amounts and lacks_one and len(self._removals.witnesses(lowering)) >= 2
         return is_vouched or self._is_agreed(lowering, rule)
 

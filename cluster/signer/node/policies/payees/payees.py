@@ -318,7 +318,8 @@ class PayeeHandler(PayeeRule):
 
     def _stays_void(self, stop: Dossier, why: str) -> bool:
         """Return True if only a party that was suspended wants a stop. Resuming it must not revive a thief's."""
-        return why == NO_PROPOSER and len(stop.consenters) == 1 and not self._roster.has_left(stop.proposer)
+        is_gone = self._roster.standing(stop.proposer).is_gone
+        return why == NO_PROPOSER and len(stop.consenters) == 1 and not is_gone
 
     def _upgrade(self, dossier: Dossier, turn: Turn) -> None:
         """End a permit from before the board, whose cancellations no longer travel, or sign the name that it gave."""

@@ -58,7 +58,7 @@ def listed(cluster):
 
 def test_the_channel_pays_and_closes_with_the_newcomer_in_the_quorum():
     cluster = dealt().resume()
-    assert cluster.coordinator.roster.has_left(cluster.key("node3"))
+    assert cluster.coordinator.roster.standing(cluster.key("node3")).is_gone
     assert any(past_htlcs(cluster, "new")) and past_htlcs(cluster, "new") == past_htlcs(cluster, "node0")
     assert all(member.is_awake for member in listed(cluster))
     assert pays_both_ways(without(cluster, "node3", "node0"))

@@ -23,6 +23,7 @@ from cluster.protocol.machine.parts import Parts
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.oracles import AttestationsQuery
+from cluster.protocol.roster.roster import Standing
 
 NODE = Config("node", "home", "regtest", chain=(NodeBackend("127.0.0.1:18444"),), oracle=True, oracle_from=0)
 COORDINATOR = Config("coordinator", "relay", "regtest", oracles=("tcp://[::1]:7714", "tcp://a.example:1"))
@@ -98,7 +99,11 @@ def oracle(tmp_path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(oracle_node.Attester, "answer", lambda self, query, now: query)
     node = SimpleNamespace(
         parts=Parts(None, ()),
-        roster=SimpleNamespace(network="regtest", role_of=lambda key: "node" if any(key) else ""),
+        roster=SimpleNamespace(
+            network="regtest",
+            role_of=lambda key: "node" if any(key) else "",
+            standing=lambda key: Standing.MEMBER if any(key) else Standing.STRANGER,
+        ),
         chain=SimpleNamespace(fault="", news=SimpleNamespace(tip_ms=0, sixth_ms=0)),
     )
     party = SimpleNamespace(config=NODE, datadir=DataDir(tmp_path, "regtest"))

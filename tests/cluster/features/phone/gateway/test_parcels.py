@@ -10,6 +10,7 @@ from cluster.errors import Refused, StateError
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.features.phone.gateway.push import Push
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.roster.roster import Standing
 
 ROLES = ("treasurer",)
 
@@ -61,7 +62,7 @@ def test_a_retiring_node_cannot_overwrite_the_parcel_of_its_successor(tmp_path):
     world.vote(world.propose_members("node0", edits), "node1", "node2")
     world.wait(3 * 86_400_000)
     roster, parcels = world.coordinator.roster, PhoneBackups(tmp_path)
-    assert roster.only_signing == {world.key("node1")}
+    assert roster.standing(world.key("node1")) is Standing.RETIRING
     parcels.keep("node1", b"old")
     parcels.drop_removed(roster)
     assert not parcels.tickets()
