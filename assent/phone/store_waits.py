@@ -10,7 +10,7 @@ from assent._client.keeping import NotKept
 from assent._client.store_gate import NOT_PAID, StoreGate
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
-from cluster.protocol.requests.books_pages import BooksPart, GetBooks
+from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
 from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
@@ -62,7 +62,7 @@ def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Fu
         if _is_confirmed_soon(gate):
             return result, None
         return replace(result, payments=tuple(map(_unconfirmed, result.payments))), None
-    if isinstance(result, BooksPart) and isinstance(wish, GetBooks) and wish.cursor is not None:
+    if isinstance(result, BooksPart) and isinstance(wish, GetBooks) and not wish.needs_store:
         return replace(result, is_unconfirmed=not _is_confirmed_soon(gate)), None
     return result, gate.kept(fresh=_needs_fresh_answer(result))
 

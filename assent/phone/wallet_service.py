@@ -31,7 +31,7 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.books_pages import GetBooks
+from cluster.protocol.requests.books_payloads import GetBooks
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     ChannelFundsShown,

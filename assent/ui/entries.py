@@ -1,34 +1,27 @@
-"""The rows of the books as the dashboard shows them: parsed with distrust, and searched."""
+"""The rows of the books as the dashboard shows and searches them."""
 
 from __future__ import annotations
 
-import csv
-import io
 import re
 from collections.abc import Iterable, Sequence
-from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
 
 from assent._client.books.export import Period
-from assent._client.books.rows import RowKind
+from assent._client.books.rows import Row, RowKind
 from cluster.errors import PeerError
 from cluster.protocol.inputs.text import name_key
-from cluster.protocol.requests.wallet_payloads import (
-    MAX_SATS,
-)
 
 __all__ = [
     "MAX_BOOKS_BYTES",
     "Direction",
     "Entry",
     "check_amounts",
+    "entry_of",
     "malformed",
     "moved_sats",
-    "parse_entries",
     "search",
-    "time_of",
 ]
 
 Direction = Literal["", "in", "out", "unpaid"]
@@ -47,7 +40,6 @@ _NOT_PAYMENTS = _TRANSFERS | {
     RowKind.FORWARD_LOSS,
 }
 
-_APOSTROPHES = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
 _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
 
 
@@ -70,7 +62,7 @@ class Entry(Struct, frozen=True):
     name: str = ""
     address: str = ""
     note: str = ""
-    approvers: str = ""
+    approvers: tuple[str, ...] = ()
     reason: str = ""
     channel_sats: int | None = None
     channel_fee_sats: int = 0
@@ -89,12 +81,27 @@ class Entry(Struct, frozen=True):
         )
 
 
-def parse_entries(books: str) -> list[Entry]:
-    """Parse CSV with a header into entries, in its order. Raise PeerError if it is malformed."""
-    try:
-        return [_entry(row) for row in csv.DictReader(io.StringIO(books.lstrip("\ufeff"), newline=""))]
-    except (csv.Error, KeyError, TypeError, ValueError):
-        raise malformed() from None
+def entry_of(row: Row) -> Entry:
+    """Return the entry of a row, without its balance."""
+    msat = None if row.kind in _TRANSFERS else row.channel_msat
+    return Entry(
+        at_s=row.time_s or 0,
+        txid=row.txid,
+        status=row.status,
+        kind=row.kind,
+        sats=row.sats,
+        balance_sats=0,
+        fee_sats=row.fee_sats or 0,
+        unpaid_sats=row.unpaid_sats,
+        payment_id="" if ":" in row.id or row.kind in _NOT_PAYMENTS else row.id,
+        name=row.name,
+        address=row.address,
+        note=row.note,
+        approvers=row.approvers,
+        reason=row.reason if row.status == "failed" and row.reason in ("refused", "expired") else "",
+        channel_sats=None if msat is None else msat // 1000,
+        channel_fee_sats=((row.channel_fee_msat or 0) + 500) // 1000,
+    )
 
 
 def moved_sats(entries: Iterable[Entry]) -> int:
@@ -125,7 +132,7 @@ def _has_words(entry: Entry, words: Sequence[str]) -> bool:
     if not words:
         return True
     sats = abs(entry.unpaid_sats or entry.channel_sats or entry.sats)
-    text = name_key(f"{entry.name} {entry.note} {entry.approvers}")
+    text = name_key(" ".join((entry.name, entry.note, *entry.approvers)))
     ids = f"{entry.address.lower()} {entry.txid} {entry.payment_id}"
     amounts = (str(sats), f"{sats // 10**8}.{sats % 10**8:08d}".rstrip("0"))
     # A short word is part of many addresses and ids by chance.
@@ -140,38 +147,3 @@ def _has_words(entry: Entry, words: Sequence[str]) -> bool:
 def malformed() -> PeerError:
     """Return the error for books that cannot be shown."""
     return PeerError("the first device sent a malformed history", code="malformed-reply")
-
-
-def time_of(cell: str) -> int:
-    """Return the Unix time in a cell, or 0 if it is empty. Raise ValueError if it is malformed."""
-    return int(datetime.fromisoformat(cell).timestamp()) if cell else 0
-
-
-def _sats(text: str, least: int = 0) -> int:
-    if not least <= (sats := int(text)) <= MAX_SATS:
-        raise ValueError("the amount is out of range")
-    return sats
-
-
-def _entry(row: dict[str, str]) -> Entry:
-    def text(column: str) -> str:
-        return _APOSTROPHES.sub("", row[column]) if "'" in row[column] else row[column]
-
-    msat = None if row["kind"] in _TRANSFERS else row.get("channel_msat")
-    return Entry(
-        at_s=time_of(row["time"]),
-        txid=text("txid"),
-        status=text("status"),
-        kind=text("kind"),
-        sats=_sats(row["sats"], -MAX_SATS),
-        balance_sats=_sats(row["balance"], -MAX_SATS),
-        fee_sats=_sats(row["fee"] or "0"),
-        unpaid_sats=_sats(row["unpaid_sats"]) if row["unpaid_sats"] else None,
-        payment_id="" if ":" in row["id"] or row["kind"] in _NOT_PAYMENTS else text("id"),
-        channel_sats=_sats(str(int(msat) // 1000), -MAX_SATS) if msat else None,
-        channel_fee_sats=_sats(str((int(row.get("channel_fee_msat") or 0) + 500) // 1000)),
-        name=text("name"),
-        address=text("address"),
-        note=text("note"),
-        approvers=text("approvers"),
-    )

@@ -5,34 +5,26 @@ All three come from the rows that `assent export` writes, so they agree with it 
 
 from __future__ import annotations
 
-import csv
 import hashlib
-import io
 import threading
 import time
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from assent._client.books.cells import csv_line, escape, is_inert
-from assent._client.books.export import Period
+from assent._client.books.export import Period, csv_of
+from assent._client.books.groups import BooksPage, journal_of
 from assent._client.store_gate import NOT_PAID
 from assent.ui.entries import MAX_BOOKS_BYTES, Direction, Entry, malformed
-from assent.ui.kept_export import export_rows
 from assent.ui.kept_rows import KeptRows
 from assent.ui.services import Service, ask
 from assent.ui.timeline import Timeline
-from cluster.errors import ClusterError, PeerError
+from cluster.errors import PeerError
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.requests.books_pages import BooksPage, BooksPart, GetBooks
-from cluster.protocol.requests.wallet_payloads import (
-    MAX_LISTED,
-    GetPayments,
-    PaymentList,
-)
+from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["History"]
@@ -52,16 +44,14 @@ _KEEP_S = 10.0
 @dataclass(frozen=True, slots=True)
 class _Loaded:
     timeline: Timeline
-    reasons: dict[str, str]
     stamp: object
     until_s: float
     is_unconfirmed: bool
 
     def shown(self, entry: Entry) -> Entry:
         if self.is_unconfirmed and entry.unpaid_sats is not None and entry.status in NOT_PAID:
-            return replace(entry, status="cancelling")
-        reason = self.reasons.get(entry.payment_id, "") if entry.status == "failed" else ""
-        return replace(entry, reason=reason)
+            return replace(entry, status="cancelling", reason="")
+        return entry
 
 
 class _Reader:
@@ -72,60 +62,33 @@ class _Reader:
         self._name = name
         self._cursor = b""
         self._rows = KeptRows()
-        self._reasons: dict[str, str] = {}
-        self._lacks_reasons = False
-        self._is_unconfirmed = False
-        self._last_page: BooksPage | None = None
 
     def read(self, stamp: object) -> _Loaded:
-        deadline_s = time.monotonic() + _FETCH_S
-        timeline = None
-        while timeline is None:
-            timeline = self._take_page(self._fetch_page(deadline_s))
-        if self._lacks_reasons and not self._is_unconfirmed:
-            self._fetch_reasons()
-        until_s = time.monotonic() + _KEEP_S
-        return _Loaded(timeline, self._reasons, stamp, until_s, self._is_unconfirmed)
+        _, is_unconfirmed = self._catch_up(needs_store=False)
+        return _Loaded(self._rows.timeline(), stamp, time.monotonic() + _KEEP_S, is_unconfirmed)
 
-    def books(self, period: Period, *, with_unpaid: bool) -> BooksPage | bytes:
-        """Return all current groups as one page, or the export itself if it must wait for the state store."""
+    def books(self, *, needs_store: bool) -> BooksPage:
+        """Return all current groups as one page."""
+        page, _ = self._catch_up(needs_store=needs_store)
+        return replace(page, groups=self._rows.groups())
+
+    def _catch_up(self, *, needs_store: bool) -> tuple[BooksPage, bool]:
+        """Return the last page, and True if the state store has not confirmed it."""
         deadline_s = time.monotonic() + _FETCH_S
         while True:
-            if self._take_page(self._fetch_page(deadline_s)) is not None and self._last_page is not None:
-                if with_unpaid and self._is_unconfirmed:
-                    export = GetBooks(period.from_s, period.until_s, with_unpaid)
-                    return _fetch(self._service, self._name, export, deadline_s)[0]
-                return replace(self._last_page, groups=self._rows.groups())
+            page, last = _fetch(self._service, self._name, GetBooks(self._cursor, needs_store), deadline_s)
+            self._take(page)
+            if not page.has_more:
+                return page, last.is_unconfirmed
 
-    def _fetch_page(self, deadline_s: float) -> bytes:
-        wish = GetBooks(None, None, with_unpaid=True, cursor=self._cursor)
-        file, last = _fetch(self._service, self._name, wish, deadline_s)
-        self._is_unconfirmed = last.is_unconfirmed
-        return file
-
-    def _take_page(self, file: bytes) -> Timeline | None:
-        try:
-            page = decode(file, BooksPage)
-        except ValueError:
-            raise malformed() from None
+    def _take(self, page: BooksPage) -> None:
         if page.is_first or not self._cursor:
             self._rows = KeptRows()
         self._cursor = b""  # a page that fails halfway must lead to a new start
-        self._note_failed(self._rows.take(page))
-        timeline = None if page.has_more else self._rows.timeline()
+        self._rows.take(page)
+        if not page.has_more:
+            self._rows.timeline()  # this checks the sums
         self._cursor = page.cursor
-        self._last_page = page
-        return timeline
-
-    def _note_failed(self, entries: Iterable[Entry]) -> None:
-        self._lacks_reasons |= any(entry.status == "failed" for entry in entries)
-
-    def _fetch_reasons(self) -> None:
-        """Learn why the recent payments failed, which the books do not say."""
-        with suppress(ClusterError):
-            listed = ask(self._service, self._name, GetPayments("", MAX_LISTED), PaymentList).payments
-            self._reasons = {it.id: str(it.reason) for it in listed if it.reason in ("refused", "expired")}
-            self._lacks_reasons = False
 
 
 @dataclass(slots=True)
@@ -161,14 +124,12 @@ class History:
         }
 
     def export(self, name: str, period: Period, *, with_unpaid: bool) -> str:
-        """Return the text of `assent export`, written anew so that a hostile first device gets no formula into it."""
+        """Return the text of `assent export`. It calls a payment unpaid only if the state store confirms that."""
         with self._reader(name) as reader:
-            books = reader.books(period, with_unpaid=with_unpaid)
-        if isinstance(books, bytes):
-            text = books.decode(errors="replace").lstrip("\ufeff")
-            return _inert_csv(csv.reader(io.StringIO(text, newline="")))
+            books = reader.books(needs_store=with_unpaid)
+        rows = journal_of(books, period, with_unpaid=with_unpaid)
         has_channels = is_channel_wallet(self.service.wallet(name).charter)
-        return _inert_csv(export_rows(books, period, with_unpaid=with_unpaid, has_channels=has_channels))
+        return "".join(csv_of(rows, books.height, has_channels=has_channels))
 
     def _load(self, name: str, stamp: object) -> _Loaded:
         """Return the entries, brought up to date if `stamp`, which changes with the wallet, has changed."""
@@ -195,16 +156,8 @@ class History:
             self._loading.release()
 
 
-def _inert_csv(rows: Iterable[list[str]]) -> str:
-    try:
-        lines = (csv_line(cell if is_inert(cell) else escape(cell) for cell in row) for row in rows)
-        return "\ufeff" + "".join(lines)
-    except (csv.Error, KeyError, ValueError):
-        raise malformed() from None
-
-
-def _fetch(service: Service, name: str, wish: GetBooks, deadline_s: float) -> tuple[bytes, BooksPart]:
-    """Return a file and its last part. Raise PeerError if its parts do not match, or come too slowly."""
+def _fetch(service: Service, name: str, wish: GetBooks, deadline_s: float) -> tuple[BooksPage, BooksPart]:
+    """Return a page and its last part. Raise PeerError if it is malformed, or its parts come too slowly."""
     file = bytearray()
     while True:
         if time.monotonic() > deadline_s:
@@ -215,4 +168,7 @@ def _fetch(service: Service, name: str, wish: GetBooks, deadline_s: float) -> tu
             break
     if hashlib.sha256(file).digest() != part.digest:
         raise PeerError("the history changed while it was fetched; try again", code="malformed-reply")
-    return bytes(file), part
+    try:
+        return decode(bytes(file), BooksPage), part
+    except ValueError:
+        raise malformed() from None

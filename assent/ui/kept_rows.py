@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from assent.ui.entries import MAX_BOOKS_BYTES, Entry, malformed, parse_entries
+from assent._client.books.groups import BooksPage, RowGroup, Section
+from assent.ui.entries import MAX_BOOKS_BYTES, Entry, entry_of, malformed
 from assent.ui.timeline import Timeline
-from cluster.protocol.requests.books_pages import BooksPage, RowGroup, Section
+from cluster.protocol.messages.codec import encode
 
 __all__ = ["KeptRows"]
 
@@ -50,9 +51,10 @@ class KeptRows:
         self._ordered: list[_Row] = []
         self._timeline = Timeline()
 
-    def take(self, page: BooksPage) -> list[Entry]:
-        """Store a page, and return the entries of its changed groups. Raise PeerError if it is malformed."""
-        return [row.entry for group in page.groups for row in self._take(page.header, group)]
+    def take(self, page: BooksPage) -> None:
+        """Store a page. Raise PeerError if the books become too large."""
+        for group in page.groups:
+            self._take(group)
 
     def groups(self) -> tuple[RowGroup, ...]:
         """Return the groups that have rows, as they were sent."""
@@ -77,23 +79,22 @@ class KeptRows:
             self._timeline = self._timeline.continued(start, self._with_balances(start))
         return self._timeline
 
-    def _take(self, header: str, sent: RowGroup) -> list[_Row]:
+    def _take(self, sent: RowGroup) -> None:
         key = sent.section, sent.number
         old = self._groups.get(key, _EMPTY)
-        kept = RowGroup(*key, sent.lines, sent.at_ms, sent.height) if sent.lines else None
+        kept = sent if sent.rows else None
         if kept == old.sent:
-            return []
-        size = max(len(sent.lines), _LEAST_ROW_BYTES * (1 + sent.lines.count("\r")))
+            return
+        size = max(len(encode(sent)), _LEAST_ROW_BYTES * (1 + len(sent.rows)))
         self._size += size - old.size
         if self._size > 2 * MAX_BOOKS_BYTES:
             raise malformed()
         rows = [
             _Row(entry.at_s, sent.section, sent.at_ms, sent.number, line, entry)
-            for line, entry in enumerate(parse_entries(header + sent.lines))
+            for line, entry in enumerate(map(entry_of, sent.rows))
         ]
         self._replaced.setdefault(key, old)
         self._groups[key] = _Group(kept, size, rows)
-        return rows
 
     def _reorder_chain(self, start: int, new: Iterable[_Row]) -> None:
         """Blocks are not in the order of their times, and each balance follows from the row before it."""

@@ -45,7 +45,7 @@ from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.books_pages import GetBooks
+from cluster.protocol.requests.books_payloads import GetBooks
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,

@@ -236,7 +236,7 @@ def test_the_file_is_never_overwritten_unasked_and_never_half_written(pocket, mo
     def fill_the_disk(row, *balances):
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("assent._client.books.export.cells_of", fill_the_disk)
+    monkeypatch.setattr("assent._client.books.export._cells", fill_the_disk)
     assert pocket("export", "--out", "out/books.csv", "--force", fails=3)["error"]["code"] == "write-failed"
     assert [file.read_bytes() for file in Path("out").iterdir()] == [written]
 

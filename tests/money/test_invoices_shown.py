@@ -21,7 +21,6 @@ from worlds.paper_service import ServedPocket
 from worlds.phone_app import PhoneApp
 from worlds.policed import PolicedWorld
 from worlds.shown_channels import ScriptedHost
-from worlds.whole_export import entries_of
 
 import assent
 from assent._client.channels.invoices.handing_out import InvoiceWarned
@@ -235,12 +234,6 @@ def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
     assert needs_owner(wish)
     with raises_code(assent.UsageError, "unknown-verb"):
         answer_dashboard(pocket.datadir, home.world.keys["client"], "vault", encode((wish,)).hex())
-
-
-def test_the_dashboards_history_keeps_money_in_channels_apart():
-    head = "time,txid,status,kind,sats,balance,fee,unpaid_sats,id,name,address,note,approvers,channel_msat\n"
-    [entry] = entries_of(f"{head},,confirmed,received,0,7,,,{'ab' * 32},,,,,2500\n")
-    assert (entry.direction, entry.channel_sats, entry.sats, entry.payment_id) == ("in", 2, 0, "")
 
 
 def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, monkeypatch, capsys):

@@ -93,10 +93,10 @@ def test_after_a_deposit_or_a_label_only_its_block_is_sent(history, wallet):
     history.receive(paid=True)
     history.balance()
     dashboard.check(wallet)
-    assert b"".join(dashboard.sent).count(b",confirmed,") == 1
+    assert b"".join(dashboard.sent).count(b"\xa9confirmed") == 1
     wallet.labels.put("tx", holdings.history(wallet).entries[0].txid, "the oldest")
     dashboard.check(wallet)
-    assert b"".join(dashboard.sent).count(b",confirmed,") == 1
+    assert b"".join(dashboard.sent).count(b"\xa9confirmed") == 1
 
 
 def test_an_export_fetches_only_the_changes_and_counts_the_new_blocks(history, wallet):
@@ -106,7 +106,7 @@ def test_an_export_fetches_only_the_changes_and_counts_the_new_blocks(history, w
     history.balance()
     dashboard.sent = []
     assert dashboard.history.export("", Period(), with_unpaid=False) == "".join(csv_lines(wallet))
-    assert b"".join(dashboard.sent).count(b",confirmed,") == 1
+    assert b"".join(dashboard.sent).count(b"\xa9confirmed") == 1
 
 
 def test_an_export_has_the_rows_of_pruned_blocks(wallet):

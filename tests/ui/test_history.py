@@ -4,73 +4,72 @@ import csv
 import hashlib
 import io
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 from hypothesis import given, strategies
 from worlds.waiting import PATIENCE_S
-from worlds.whole_export import entries_of
 
-from assent._client.books.cells import csv_line, escape
-from assent._client.books.export import COLUMNS, Period
+from assent._client.books.cells import escape
+from assent._client.books.export import Period, csv_of
+from assent._client.books.groups import BooksPage, RowGroup, Section
+from assent._client.books.rows import Row, RowKind
 from assent.ui.history import PAGE, History
-from assent.ui.timeline import Timeline
+from assent.ui.kept_rows import KeptRows
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.books_pages import BooksPage, BooksPart, GetBooks, RowGroup, Section
-from cluster.protocol.requests.wallet_payloads import PaymentList
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.books_payloads import BooksPart
 
 START_S, DAY_S = 1_700_000_000, 86_400
 
 
 def books(*rows):
-    lines, balance = [csv_line(COLUMNS)], 0
-    for at, row in enumerate(rows):
-        balance += row["sats"] - row.get("fee", 0)
-        moment = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(START_S + row.get("day", at) * DAY_S))
-        cells = {"time": moment, "txid": f"{at:064x}", "balance": balance, "status": "confirmed", **row}
-        texts = (cells.get(column, "") for column in COLUMNS)
-        lines.append(
-            csv_line(
-                escape(text) if isinstance(text, str) and text != moment else str(text) for text in texts
-            )
+    def row(at, day=None, **fields):
+        time_s = START_S + (at if day is None else day) * DAY_S
+        return Row(
+            **{"kind": RowKind.PAY, "time_s": time_s, "txid": f"{at:064x}", "status": "confirmed"} | fields
         )
-    return "\ufeff" + "".join(lines)
+
+    return tuple(row(at, **fields) for at, fields in enumerate(rows))
 
 
-def balance_points(entries, from_s, now_s):
-    return Timeline().continued(0, reversed(entries)).balance_points(from_s, now_s)
+def page_of(rows):
+    groups = (
+        RowGroup(Section.BLOCK if row.unpaid_sats is None else Section.UNPAID, number, (row,))
+        for number, row in enumerate(rows)
+    )
+    return BooksPage(b"", True, False, tuple(groups))
+
+
+def timeline_of(rows):
+    kept = KeptRows()
+    kept.take(page_of(rows))
+    return kept.timeline()
 
 
 class FirstDevice:
-    """Sends the rows of an export as one page. With an `export`, the state store has not confirmed that page."""
+    """Sends rows as one page."""
 
-    def __init__(self, text, digest=None, export=None):
-        self.page = text if isinstance(text, bytes) else encode(page_of(text))
-        self.digest, self.export, self.calls = digest, export, 0
+    def __init__(self, rows, digest=None):
+        self.page = rows if isinstance(rows, bytes) else encode(page_of(rows))
+        self.digest, self.calls = digest, 0
+
+    def wallet(self, name):
+        return SimpleNamespace(charter=None)
 
     def call(self, name, wish, owner=None):
         self.calls += 1
-        file = self.export.encode() if wish.cursor is None else self.page
-        digest = self.digest or hashlib.sha256(file).digest()
-        part = file[wish.offset : wish.offset + 100_000]
-        return b"", BooksPart(part, len(file), digest, is_unconfirmed=self.export is not None)
+        digest = self.digest or hashlib.sha256(self.page).digest()
+        return b"", BooksPart(self.page[wish.offset : wish.offset + 100_000], len(self.page), digest)
 
 
-def page_of(text):
-    rows = enumerate(text.splitlines(keepends=True)[1:])
-    unpaid = COLUMNS.index("unpaid_sats")
-    groups = (
-        RowGroup(Section.UNPAID if line.split(",")[unpaid] else Section.BLOCK, number, line)
-        for number, line in rows
-    )
-    return BooksPage(b"", True, False, books(), tuple(groups))
-
-
-def exported(text):
-    return History(FirstDevice(books(), export=text)).export("", Period(), with_unpaid=True)
+def exported(rows):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("assent.ui.history.is_channel_wallet", lambda _: True)
+        return History(FirstDevice(rows)).export("", Period(), with_unpaid=True)
 
 
 def found(history, query="", direction="", period=Period(), skip=0):  # noqa: B008
@@ -103,44 +102,39 @@ def test_a_search_covers_ten_thousand_transactions_and_fetches_them_once():
     ],
 )
 def test_what_a_search_finds(query, direction, sats):
-    paid = {"sats": -250_000, "fee": 300, "name": "Acme", "note": "March 2026", "address": "bcrt1qpayee"}
-    text = books({"sats": 1_000_000}, paid, {"sats": 0, "unpaid_sats": 9_000, "name": "Acme"})
-    assert [entry["sats"] for entry in found(History(FirstDevice(text)), query, direction)["entries"]] == sats
+    paid = {"sats": -250_000, "fee_sats": 300, "name": "Acme", "note": "March 2026", "address": "bcrt1qpayee"}
+    rows = books({"sats": 1_000_000}, paid, {"sats": 0, "unpaid_sats": 9_000, "name": "Acme"})
+    assert [entry["sats"] for entry in found(History(FirstDevice(rows)), query, direction)["entries"]] == sats
 
 
 def test_the_sums_leave_out_what_was_not_sent_and_other_days():
-    text = books({"sats": 900}, {"sats": 500}, {"sats": -100, "fee": 7}, {"sats": 0, "unpaid_sats": 50})
-    page = found(History(FirstDevice(text)), period=Period(START_S + DAY_S))
+    rows = books({"sats": 900}, {"sats": 500}, {"sats": -100, "fee_sats": 7}, {"sats": 0, "unpaid_sats": 50})
+    page = found(History(FirstDevice(rows)), period=Period(START_S + DAY_S))
     assert (page["received_sats"], page["sent_sats"], page["fee_sats"]) == (500, 100, 7)
 
 
 def test_a_name_comes_back_as_it_was_typed():
     name = '=cmd();\'+1, "x"'
-    assert entries_of(books({"sats": 1, "name": name}))[0].name == name
+    assert found(History(FirstDevice(books({"sats": 1, "name": name}))))["entries"][0]["name"] == name
 
 
 def test_the_chart_follows_the_running_balance_although_block_times_go_back():
-    entries = entries_of(
-        books({"sats": 900, "day": 0}, {"sats": -100, "fee": 7, "day": 5}, {"sats": 50, "day": 4})
+    timeline = timeline_of(
+        books({"sats": 900, "day": 0}, {"sats": -100, "fee_sats": 7, "day": 5}, {"sats": 50, "day": 4})
     )
     end_s = START_S + 10 * DAY_S
-    assert [entry.balance_sats for entry in entries] == [843, 793, 900]
-    assert balance_points(entries, None, end_s) == [
+    assert [entry.balance_sats for entry in timeline.entries] == [900, 793, 843]
+    assert timeline.balance_points(None, end_s) == [
         (START_S, 0),
         (START_S, 900),
         (START_S + 5 * DAY_S, 843),
         (end_s, 843),
     ]
-    assert balance_points(entries, START_S + DAY_S, end_s)[0] == (START_S + DAY_S, 900)
+    assert timeline.balance_points(START_S + DAY_S, end_s)[0] == (START_S + DAY_S, 900)
 
 
-@pytest.mark.parametrize(
-    "text", ["time,sats\r\n,1\r\n", books({"sats": 1}) + "x\r\n", books({"sats": 1}).replace("Z", "?")]
-)
-def test_malformed_books_get_an_error_code(text):
-    with pytest.raises(PeerError) as raised:
-        entries_of(text)
-    assert raised.value.code == "malformed-reply"
+def test_every_kind_of_payment_is_a_kind_of_row():
+    assert set(PaymentKind) <= set(RowKind)
 
 
 def test_parts_of_different_files_are_not_exported():
@@ -157,37 +151,53 @@ def test_entries_that_could_not_be_renewed_are_called_old():
 
 
 @pytest.mark.parametrize(
-    "cell", ["=1+1", '"=1+1"', "-1+1", "@SUM(A1)", "a;=1+1", '"a\n+1"', " \uff1d1+1", '""=1+1', "\x01=1+1"]
+    "cell", ["=1+1", '"=1+1"', "-1+1", "@SUM(A1)", "a;=1+1", "a\n+1", " \uff1d1+1", '""=1+1', "\x01=1+1"]
 )
 def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
-    text = exported(f"\ufeff{cell},{cell}\r\n")
-    [[sent]], [row] = csv.reader(io.StringIO(cell)), csv.reader(io.StringIO(text[1:]))
-    assert row == [escape(sent)] * 2 != [sent] * 2
+    free = {"id": cell, "key": cell, "name": cell, "note": cell, "origin": cell, "approvers": (cell,)}
+    [row] = csv.DictReader(io.StringIO(exported(books(free))[1:], newline=""))
+    assert {row[column] for column in free} == {escape(cell)}
+    for field in set(Row.__struct_fields__) - set(free):
+        with pytest.raises(PeerError) as raised:
+            exported(books({field: cell}))
+        assert raised.value.code == "malformed-reply"
 
 
 @given(strategies.text(" \t\r\n;,\"'=-+@a1\x1b\uff1d\ufeff\u202e"))
-def test_an_honest_export_is_passed_on_unchanged(name):
-    text = books({"sats": 900, "name": name}, {"sats": -100, "fee": 7, "note": name})
-    assert exported(text) == text
+def test_any_text_is_exported_as_on_the_first_device(name):
+    rows = books({"sats": 900, "name": name}, {"sats": -100, "fee_sats": 7, "note": name})
+    assert exported(rows) == "".join(csv_of(rows, 0, has_channels=True))
 
 
 @pytest.mark.parametrize(
     "rows",
     [
-        [{"sats": 10**21}],
-        [{"sats": 1, "fee": -1}],
-        [{"sats": 1, "balance": 10**21}],
+        [{"sats": 10**18}],
+        [{"sats": 1, "fee_sats": -1}],
         [{"sats": 0, "unpaid_sats": -1}],
-        [{"sats": 2 * 10**15, "balance": 0}] * 5,
+        [{"channel_msat": 2**63 - 1}],
+        [{"channel_fee_msat": -1}],
+        [{"time_s": 2**62}],
+        [{"note": "x" * 10_000}],
+        [{"approvers": ("",) * 1_000}],
+        [{"sats": 2 * 10**15}] * 5,
     ],
 )
-def test_amounts_that_the_page_cannot_show_do_not_reach_it(rows):
-    with pytest.raises(PeerError):
-        entries_of(books(*rows))
+def test_values_that_the_page_cannot_show_do_not_reach_it(rows):
+    with pytest.raises(PeerError) as raised:
+        found(History(FirstDevice(books(*rows))))
+    assert raised.value.code == "malformed-reply"
+
+
+def test_a_row_with_fields_left_out_is_not_even_decoded():
+    whole = msgspec.to_builtins(Row(kind=RowKind.PAY))
+    for count in range(len(whole)):
+        with pytest.raises(msgspec.ValidationError):
+            msgspec.convert(whole[:count], Row)
 
 
 def test_the_chart_gets_no_negative_balance():
-    points = balance_points(entries_of(books({"sats": 5, "balance": -1})), None, START_S + DAY_S)
+    points = timeline_of(books({"sats": -5})).balance_points(None, START_S + DAY_S)
     assert {sats for _, sats in points} == {0}
 
 
@@ -221,13 +231,14 @@ def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
             may_answer.set()
 
 
-def test_a_failed_payment_has_its_reason_if_the_first_device_still_lists_it():
-    ids = {reason: f"{at:032x}" for at, reason in enumerate(("refused", "expired", "conflict", "unlisted"))}
-    first = FirstDevice(
-        books(*({"id": one, "sats": 0, "status": "failed", "unpaid_sats": 5} for one in ids.values()))
+def test_a_failed_payment_has_its_reason():
+    failed = (
+        {"status": "failed", "unpaid_sats": 5, "reason": it} for it in ("refused", "expired", "conflict")
     )
-    listed = PaymentList(tuple(SimpleNamespace(id=ids[reason], reason=reason) for reason in list(ids)[:3]))
-    service = SimpleNamespace(
-        call=lambda name, wish: first.call(name, wish) if isinstance(wish, GetBooks) else (b"", listed)
-    )
-    assert [entry["reason"] for entry in found(History(service))["entries"]] == ["", "", "expired", "refused"]
+    entries = found(History(FirstDevice(books(*failed))))["entries"]
+    assert [entry["reason"] for entry in entries] == ["", "expired", "refused"]
+
+
+def test_money_in_channels_is_kept_apart():
+    [entry] = timeline_of(books({"kind": RowKind.RECEIVED, "id": "ab" * 32, "channel_msat": 2_500})).entries
+    assert (entry.direction, entry.channel_sats, entry.sats, entry.payment_id) == ("in", 2, 0, "")

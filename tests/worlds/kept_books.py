@@ -5,6 +5,7 @@ from pathlib import Path
 from msgspec import to_builtins
 from worlds.whole_export import entries_of
 
+from assent._client.books.cells import escape
 from assent._client.books.export import Period, csv_lines
 from assent._client.syncing.state import open_wallet
 from assent.cli.known_wallet import known_wallet
@@ -13,8 +14,7 @@ from assent.phone.books import BooksParts
 from assent.ui.history import PAGE, History
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.books_pages import BooksPart, GetBooks
-from cluster.protocol.requests.wallet_payloads import PaymentList
+from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
 
 
 class KeptBooks:
@@ -31,8 +31,6 @@ class KeptBooks:
         return self.synced.known.wallet
 
     def call(self, name, wish, owner=None):
-        if not isinstance(wish, GetBooks):
-            return b"", PaymentList(())
         self.before_part()
         part = self.parts.part(self.synced, "anna", decode(encode(wish), GetBooks))
         self.sent.append(part.data)
@@ -73,5 +71,6 @@ class KeptBooks:
 
 
 def _visible(entry):
-    """The page shows no balance beside a row that has moved no money."""
+    """The page shows no balance beside a row that has moved no money. The export has no reasons and no controls."""
+    entry = entry | {"reason": "", "name": escape(entry["name"]), "note": escape(entry["note"])}
     return entry if entry["unpaid_sats"] is None else entry | {"balance_sats": None}

@@ -8,7 +8,7 @@ from unicodedata import normalize
 
 from cluster.errors import one_line
 
-__all__ = ["csv_line", "escape", "is_inert"]
+__all__ = ["csv_line", "escape"]
 
 _CONTROLS = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
 
@@ -48,10 +48,3 @@ def escape(text: str) -> str:
     is_interpreted = _FORMULA.match(plain) or _CONSTANT.match(plain) or _VALUE.fullmatch(plain)
     rest = (f"'{part}" if _FORMULA.match(normalize("NFKC", part)) else part for part in others)
     return "".join(("'" if is_interpreted else "", first, *rest))
-
-
-def is_inert(cell: str) -> bool:
-    """Return True if a cell is a whole number, or has no formula or control character that `escape` would mark."""
-    starts = (_FORMULA.match(normalize("NFKC", part)) for part in _SEPARATORS.split(cell))
-    has_formula = any(start and not start[0].endswith("'") for start in starts)
-    return bool(re.fullmatch("-?[0-9]+", cell)) or not (has_formula or _CONTROLS.search(cell))

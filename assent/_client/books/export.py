@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from calendar import timegm
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
 from datetime import date
 from pathlib import Path
@@ -23,13 +23,12 @@ from cluster.io.storage.files import write_private
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = [
-    "CHANNEL_COLUMNS",
     "COLUMNS",
     "Exported",
     "Period",
-    "cells_of",
     "check_target",
     "csv_lines",
+    "csv_of",
     "period_of",
     "require_complete",
     "write_csv",
@@ -40,7 +39,7 @@ COLUMNS = (
     *("balance", "kind", "confirmations", "unpaid_sats"),
 )
 
-CHANNEL_COLUMNS = ("channel_msat", "channel_fee_msat", "preimage", "channel_balance_msat", "channel")
+_CHANNEL_COLUMNS = ("channel_msat", "channel_fee_msat", "preimage", "channel_balance_msat", "channel")
 """The further columns of a channel wallet."""
 
 _BYTE_ORDER_MARK = "\ufeff"
@@ -112,13 +111,20 @@ def _lines(wallet: SyncedWallet, log: EventLog, period: Period, *, with_unpaid: 
     index_signers(wallet.ledger)
     with wallet.book.reading():
         require_complete(wallet, log)
-        columns = COLUMNS + (CHANNEL_COLUMNS if is_channel_wallet(wallet.known.wallet.charter) else ())
-        yield _BYTE_ORDER_MARK + csv_line(columns)
-        balance_sats = channels_msat = 0
-        for row in journal(wallet, period, with_unpaid=with_unpaid):
-            balance_sats += row.change_sats
-            channels_msat += row.channel_change_msat
-            yield csv_line(cells_of(row, balance_sats, channels_msat)[: len(columns)])
+        has_channels = is_channel_wallet(wallet.known.wallet.charter)
+        rows = journal(wallet, period, with_unpaid=with_unpaid)
+        yield from csv_of(rows, wallet.book.height, has_channels=has_channels)
+
+
+def csv_of(rows: Iterable[Row], tip: int, *, has_channels: bool) -> Iterator[str]:
+    """Yield the header and a line for each row, with the balances after it. The chain ends at height `tip`."""
+    columns = COLUMNS + (_CHANNEL_COLUMNS if has_channels else ())
+    yield _BYTE_ORDER_MARK + csv_line(columns)
+    balance_sats = channels_msat = 0
+    for row in rows:
+        balance_sats += row.change_sats
+        channels_msat += row.channel_change_msat
+        yield csv_line(_cells(row, tip, balance_sats, channels_msat)[: len(columns)])
 
 
 def require_complete(wallet: SyncedWallet, log: EventLog) -> None:
@@ -137,8 +143,7 @@ def require_complete(wallet: SyncedWallet, log: EventLog) -> None:
         )
 
 
-def cells_of(row: Row, balance_sats: int, channels_msat: int) -> tuple[str, ...]:
-    """Return the cells of a row for all columns, given the balances after it."""
+def _cells(row: Row, tip: int, balance_sats: int, channels_msat: int) -> tuple[str, ...]:
     return (
         "" if row.time_s is None else time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(row.time_s)),
         escape(row.id),
@@ -154,7 +159,7 @@ def cells_of(row: Row, balance_sats: int, channels_msat: int) -> tuple[str, ...]
         escape(", ".join(row.approvers)),
         str(balance_sats),
         row.kind,
-        _number(row.confirmations),
+        _number(row.confirmations(tip)),
         _number(row.unpaid_sats),
         _number(row.channel_msat),
         _number(row.channel_fee_msat),

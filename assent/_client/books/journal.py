@@ -14,7 +14,16 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
-__all__ = ["Period", "block_rows", "journal", "payment_rows", "reverted_rows", "unconfirmed_rows"]
+__all__ = [
+    "Period",
+    "block_rows",
+    "journal",
+    "opening_row",
+    "payment_rows",
+    "reverted_rows",
+    "sort_time_s",
+    "unconfirmed_rows",
+]
 
 _PAGE = 500
 
@@ -62,15 +71,26 @@ def journal(wallet: SyncedWallet, period: Period, *, with_unpaid: bool) -> Itera
     channels = ChannelRows(wallet.ledger) if is_channel_wallet(wallet.known.wallet.charter) else None
     maker = RowMaker(wallet, {} if channels is None else channels.transfers)
     if period.from_s is not None:
-        sats = msat = 0
-        for row in _moved(wallet, maker, channels, Period(until_s=period.from_s)):
-            sats, msat = sats + row.change_sats, msat + row.channel_change_msat
-        yield Row(kind=RowKind.OPENING, time_s=period.from_s, sats=sats, channel_msat=msat or None)
+        yield opening_row(_moved(wallet, maker, channels, Period(until_s=period.from_s)), period.from_s)
     yield from _moved(wallet, maker, channels, period)
     if with_unpaid:
         for page in _pages(wallet.book, _NOT_PAID):
             for rows in _unpaid(wallet, maker, page, period).values():
                 yield from rows
+
+
+def opening_row(earlier: Iterable[Row], time_s: int) -> Row:
+    """Return the row that stands for all rows before a period."""
+    sats = msat = 0
+    for row in earlier:
+        sats += row.change_sats
+        msat += row.channel_change_msat
+    return Row(kind=RowKind.OPENING, time_s=time_s, sats=sats, channel_msat=msat or None)
+
+
+def sort_time_s(row: Row) -> int:
+    """Return the time by which a row is merged with others."""
+    return row.time_s or 0
 
 
 def block_rows(wallet: SyncedWallet, maker: RowMaker, height: int) -> Iterator[Row]:
@@ -113,14 +133,12 @@ def _moved(
         return _movements(wallet, maker, period)
     payments = (row for moved in movements(wallet.ledger) for row in maker.of_channels(moved))
     unexplained = channels.unexplained()
-    off_chain = merge(channels.changes(), payments, unexplained, key=_time_s)
+    off_chain = merge(channels.changes(), payments, unexplained, key=sort_time_s)
     return merge(
-        _movements(wallet, maker, period), (row for row in off_chain if period.has(_time_s(row))), key=_time_s
+        _movements(wallet, maker, period),
+        (row for row in off_chain if period.has(sort_time_s(row))),
+        key=sort_time_s,
     )
-
-
-def _time_s(row: Row) -> int:
-    return row.time_s or 0
 
 
 def _movements(wallet: SyncedWallet, maker: RowMaker, period: Period) -> Iterator[Row]:
@@ -181,5 +199,5 @@ def _unpaid(
         is_listed = any(wallet.book.rows(counted, attempt.txid) for attempt in payment.paying)
         is_listed |= payment.channel is not None and payment.channel.is_unproven
         if not is_listed and not payment.members and period.has(payment.record.at_ms // 1000):
-            rows[payment.id] = maker.of_unpaid(payment, state.status(payment), state.paying_txid(payment))
+            rows[payment.id] = maker.of_unpaid(state, payment)
     return rows

@@ -7,13 +7,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from msgspec import DecodeError, msgpack
-from msgspec.structs import replace
 
 from assent._client.books import journal
-from assent._client.books.cells import csv_line
 from assent._client.books.change_log import Changes, Cursor, Item, add_open_payments, changes_after, start_log
 from assent._client.books.channel_rows import ChannelRows, forward_row, pending_forward_rows
-from assent._client.books.export import CHANNEL_COLUMNS, COLUMNS, cells_of, require_complete
+from assent._client.books.export import require_complete
+from assent._client.books.groups import BooksPage, RowGroup, Section
 from assent._client.books.rows import Row
 from assent._client.books.signers import index_signers
 from assent._client.books.transactions import RowMaker
@@ -23,7 +22,6 @@ from assent._client.payment_state.event_log import EventLog
 from assent._client.payment_state.forwards import numbered_forwards
 from assent._client.payment_state.ledger import Ledger
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.requests.books_pages import BooksPage, RowGroup, Section
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["BooksPages"]
@@ -84,12 +82,10 @@ class BooksPages:
             groups.append(_group(Section.UNCONFIRMED, 0, journal.unconfirmed_rows(wallet, maker)))
             groups.append(_group(Section.REVERTED, 0, journal.reverted_rows(wallet, maker)))
         groups += _chain_groups(wallet, maker, changes)
-        header = csv_line(COLUMNS + CHANNEL_COLUMNS)
         return BooksPage(
             msgpack.encode(changes.cursor),
             changes.is_first,
             changes.has_more,
-            header,
             tuple(groups),
             height=max(0, wallet.book.height),
             synced_s=wallet.ledger.synced_s or 0,
@@ -132,8 +128,4 @@ def _channel_states(
 
 
 def _group(section: Section, number: int, rows: Iterable[Row], at_ms: int = 0) -> RowGroup:
-    rows = list(rows)
-    height = rows[0].height if rows else None
-    if height is not None:  # otherwise the lines would change with every block
-        rows = [replace(row, confirmations=None) for row in rows]
-    return RowGroup(section, number, "".join(csv_line(cells_of(row, 0, 0)) for row in rows), at_ms, height)
+    return RowGroup(section, number, tuple(rows), at_ms)

@@ -1,19 +1,44 @@
-"""A row of the books."""
+"""A row of the books. Its bounds let a dashboard show and export the rows of a first device that it distrusts."""
 
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Annotated
 
-from msgspec import Struct
+from msgspec import Meta
 
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.messages.types import MAX_NODES
+from cluster.protocol.records.payments import StopReason
+from cluster.protocol.requests.wallet_payloads import (
+    MAX_SATS,
+    HexText,
+    LongText,
+    Payload,
+    Sats,
+    Seconds,
+    ShortText,
+    SignedSats,
+)
 
-__all__ = ["Row", "RowKind", "RowStatus"]
+__all__ = ["Number", "Row", "RowKind", "RowStatus"]
+
+Number = Annotated[int, Meta(ge=0, le=2**62)]
+_Msat = Annotated[int, Meta(ge=0, le=1000 * MAX_SATS)]
+_SignedMsat = Annotated[int, Meta(ge=-1000 * MAX_SATS, le=1000 * MAX_SATS)]
+
+_Word = Annotated[str, Meta(pattern=r"^[0-9A-Za-z_:]{0,100}\Z")]
+"""Text that cannot be a formula, and so is exported without an escape."""
 
 
 class RowKind(StrEnum):
-    """The kinds of row besides those of `PaymentKind`. The values appear in output that scripts parse."""
+    """The kinds of row, which include those of `PaymentKind`. The values appear in output that scripts parse."""
 
+    PAY = "pay"
+    SWEEP = "sweep"
+    CONSOLIDATE = "consolidate"
+    INVOICE = "invoice"
+    REFUND = "refund"
+    RESCUE = "rescue"
     DEPOSIT = "deposit"
     COINBASE = "coinbase"
     CANCEL = "cancel"
@@ -42,37 +67,46 @@ class RowStatus(StrEnum):
     REVERTED = "reverted"
 
 
-class Row(Struct, frozen=True, kw_only=True):
+class Row(Payload, frozen=True, kw_only=True):
     """One output, or another change of the balance. The balance changes by `sats` minus `fee_sats`.
 
     Attributes:
         time_s: Unix time, or None if it is not known.
         sats: positive if the wallet received them.
         fee_sats: set on one row of each transaction whose fee the wallet paid.
+        is_transaction: the row has confirmations, which are 0 without a `height`.
+        reason: why an unpaid payment was stopped.
         unpaid_sats: the amount of a payment or deposit that moved no money.
         channel_msat, channel_fee_msat: as `sats` and `fee_sats`, for money in channels, which is not in the balance.
     """
 
-    kind: PaymentKind | RowKind
-    time_s: int | None = None
-    id: str = ""
-    key: str = ""
-    txid: str = ""
-    status: str = ""
-    name: str = ""
-    address: str = ""
-    sats: int = 0
-    fee_sats: int | None = None
-    note: str = ""
-    origin: str = ""
-    approvers: tuple[str, ...] = ()
-    height: int | None = None
-    confirmations: int | None = None
-    unpaid_sats: int | None = None
-    channel_msat: int | None = None
-    channel_fee_msat: int | None = None
-    preimage: str = ""
-    channel: str = ""
+    time_s: Seconds | None = None
+    id: ShortText = ""
+    key: ShortText = ""
+    txid: HexText = ""
+    status: _Word = ""
+    name: LongText = ""
+    address: _Word = ""
+    sats: SignedSats = 0
+    fee_sats: Sats | None = None
+    note: LongText = ""
+    origin: ShortText = ""
+    approvers: Annotated[tuple[ShortText, ...], Meta(max_length=3 * MAX_NODES)] = ()
+    is_transaction: bool = False
+    height: Number | None = None
+    reason: StopReason | None = None
+    unpaid_sats: Sats | None = None
+    channel_msat: _SignedMsat | None = None
+    channel_fee_msat: _Msat | None = None
+    preimage: HexText = ""
+    channel: HexText = ""
+    kind: RowKind  # last, so that a sender can omit no field, and few bytes cannot become many rows in memory
+
+    def confirmations(self, tip: int) -> int | None:
+        """Return the confirmations when the chain ends at height `tip`, or None if the row can have none."""
+        if self.height is None:
+            return 0 if self.is_transaction else None
+        return max(1, tip - self.height + 1)
 
     @property
     def channel_change_msat(self) -> int:

@@ -13,7 +13,9 @@ from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signer_names, signers_of
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.channel_history import Movement
+from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.labels import payment_label
+from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
 from assent._client.payments.wording import node_text
 from assent._client.syncing.state import SyncedWallet
@@ -56,7 +58,7 @@ class RowMaker:
     def __init__(self, wallet: SyncedWallet, transfers: Mapping[bytes, Transfer]) -> None:
         self._transfers = transfers
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
-        self._tip, party = wallet.book.height, wallet.ledger.party
+        party = wallet.ledger.party
         first = wallet.known.wallet.first_charter
         self.names = {} if party is None else signer_names(first, party.need_roster(), party.roster_store)
 
@@ -104,10 +106,13 @@ class RowMaker:
             origin=Origin.CHAIN,
         )
 
-    def of_unpaid(self, payment: Payment, status: Status, txid: bytes) -> list[Row]:
+    def of_unpaid(self, state: PaymentState, payment: Payment) -> list[Row]:
         """Return the rows of a payment that has moved no money to its payees."""
-        base = Row(kind=payment.record.kind, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
-        base = self._named(replace(base, status=status), payment)
+        txid = state.paying_txid(payment)
+        stop = reported_stop(state, payment) if payment.channel is None else payment.stop
+        base = Row(kind=RowKind.PAY, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
+        base = replace(base, status=state.status(payment), reason=None if stop is None else stop.reason)
+        base = self._named(base, payment)
         if payment.channel is not None:
             [payee] = payment.record.outputs
             return [replace(base, address=node_text(payee.script), name=payee.name, unpaid_sats=payee.sats)]
@@ -135,7 +140,7 @@ class RowMaker:
             preimage=entry.preimage or "",
         )
         if entry.member is not None:
-            sent_kind = RowKind.LOOP_OUT_FEE if entry.is_loop_out else PaymentKind.INVOICE
+            sent_kind = RowKind.LOOP_OUT_FEE if entry.is_loop_out else RowKind.INVOICE
             kind = RowKind.RECEIVED if entry.preimage else sent_kind
             origin = f"member: {entry.member}" if entry.member else "member"
             row = replace(row, kind=kind, status=Status.CONFIRMED, origin=origin)
@@ -163,11 +168,11 @@ class RowMaker:
             note=self._labels.get("tx", txid),
             origin=Origin.CHAIN,
             height=tx.height,
-            confirmations=0 if tx.height is None else max(1, self._tip - tx.height + 1),
+            is_transaction=True,
         )
 
     def _of_attempt(self, base: Row, payment: Payment, attempt: Attempt, coins: Sequence[_Coin]) -> list[Row]:
-        status = _status(payment, attempt, is_confirmed=bool(base.confirmations))
+        status = _status(payment, attempt, is_confirmed=base.height is not None)
         sent = replace(base, status=status, approvers=self._approvers(attempt))
         members, fee_sats = self._members(payment), attempt.record.fee_sats
         # A member that has moved on to a smaller batch is not cancelled with this one.
@@ -195,17 +200,17 @@ class RowMaker:
         """Return the payees of a spend that has no payment, as on a node that only watches the wallet."""
         change = {coin.vout for coin in coins if coin.branch != RECEIVE}
         rows = [
-            replace(self._to_payee(base, PaymentOutput(script, sats)), kind=PaymentKind.PAY, sats=-sats)
+            replace(self._to_payee(base, PaymentOutput(script, sats)), kind=RowKind.PAY, sats=-sats)
             for vout, (script, sats) in enumerate(ChainTx.read(self._book.raw(tx.txid) or b"").pays)
             if vout not in change
-        ] or [replace(base, kind=PaymentKind.CONSOLIDATE)]
+        ] or [replace(base, kind=RowKind.CONSOLIDATE)]
         return [replace(rows[0], fee_sats=tx.fee_sats), *rows[1:]]
 
     def _named(self, row: Row, payment: Payment) -> Row:
         record = payment.record
         return replace(
             row,
-            kind=record.kind,
+            kind=RowKind(record.kind),
             id=record.id.hex(),
             key=record.key,
             note=record.note or payment_label(self._labels, payment) or row.note,

@@ -13,7 +13,7 @@ from cluster.errors import AuthenticationError, PeerError, error_of
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.books_pages import BooksPart, GetBooks
+from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     ChannelFundsShown,

@@ -75,7 +75,7 @@ export function entry(app, { entry: shown }) {
         [t("desk.entry.name"), said(shown.name)],
         [t("desk.entry.note"), said(shown.note)],
         [t("desk.entry.network-fee"), shown.fee_sats > 0 && hideable(shown.fee_sats)],
-        [t("desk.entry.approvers"), shown.approvers && said(names(shown.approvers.split(", ")))],
+        [t("desk.entry.approvers"), shown.approvers.length > 0 && said(names(shown.approvers))],
         [t("desk.entry.address"), shown.address && address(visible(shown.address))],
         [t("desk.entry.txid"), shown.txid && el("code", {}, visible(shown.txid))],
       ]))],

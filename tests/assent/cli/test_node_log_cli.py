@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import json
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -20,7 +21,6 @@ from worlds.node_logs import repeat_last_request, stored
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from assent._client.books.cells import is_inert
 from assent._device.node_log import listing
 from assent._device.node_log.selection import Selection
 from assent.cli.commands import run
@@ -112,7 +112,10 @@ def test_a_requesters_text_starts_no_row_and_keeps_its_amounts(tmp_path, capsys,
 
 def test_a_note_stays_text_in_the_csv(log):
     rows = list(csv.DictReader(io.StringIO(log("--csv").out.removeprefix("\ufeff"), newline="")))
-    assert all(is_inert(cell) for row in rows for cell in row.values())
+    starts = [
+        part.lstrip(' "') for row in rows for cell in row.values() for part in re.split("[;\t\r\n]", cell)
+    ]
+    assert all(part.isprintable() and not part.startswith(("=", "+", "-", "@")) for part in starts)
     first, second = (row for row in rows if row["kind"] == "payment")
     assert (first["unverified_name"], first["unverified_note"][:5]) == ("'@SUM(A1)", "'=cmd")
     assert (second["sats"], second["fee"], second["policy_version"]) == ("40000", "500", "2")
