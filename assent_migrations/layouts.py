@@ -18,6 +18,8 @@ from typing import Annotated, Any, get_args, get_origin
 from msgspec import Meta, Raw, Struct, msgpack
 from msgspec.structs import FieldInfo, fields
 
+from assent_migrations.verdicts import todays_answers, todays_verdict
+
 
 @dataclass(frozen=True)
 class Layout:
@@ -37,6 +39,7 @@ LAYOUTS: dict[str, Layout] = {
     "Activity": Layout(2, {73: "air_gap", 253: "seen_ms"}),
     "ActivityQuery": Layout(1, {251: "own"}),
     "AddressKeyRecord": Layout(3, {21: "token"}),
+    "Answers": Layout(4, convert=todays_answers),
     "AttemptRecord": Layout(17, {45: "life_ms"}),
     "ChannelResultRecord": Layout(7, {523: "reported_ms"}),
     "Charter": Layout(13, ignores_odd=True),
@@ -60,6 +63,7 @@ LAYOUTS: dict[str, Layout] = {
     "StopRecord": Layout(5, {345: "codes"}),
     "TokenRecord": Layout(9, {20: "expires_ms", 22: "max_unpaid", 206: "app"}),
     "UsedRecord": Layout(3),
+    "Verdict": Layout(12, convert=todays_verdict),
 }
 """The stored layouts by class name, since this module may not import the classes. A record's count includes `at_ms`."""
 

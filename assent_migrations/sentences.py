@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from collections import Counter
 
-from cluster.protocol.requests.conditions import DELAY
-
 __all__ = ["codes_in_stop", "kind_of_wait"]
 
 
@@ -14,7 +12,7 @@ def kind_of_wait(text: str) -> str:
     """Return the kind of a sentence of a verdict's `waits_for`, as far as anything depends on it."""
     if text.startswith("no quorum can sign without"):
         return "refused"
-    return DELAY if text.startswith("the policy's delay ends at") else "unknown"
+    return "delay" if text.startswith("the policy's delay ends at") else "unknown"
 
 
 def codes_in_stop(detail: str) -> tuple[bool, Counter[str]]:

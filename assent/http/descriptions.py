@@ -209,6 +209,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         **_VERDICT,
         "room_for_another": "True if the same payment a second time would get no stricter decision.",
         "other_release": "Names both releases if the node runs another and so did not answer. Otherwise empty.",
+        "rejected_by": "The approvers whom the node would ask, because they lately rejected a payment to the payee.",
     },
     "Health": {
         "": "The result of a health check.",
@@ -249,6 +250,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "approver": "True if this is a person's answer, and `node` is their name.",
         "waits_for": "What must still happen for this node to sign, for people; absent if others can do without it.",
         "wait_kinds": "The kind of each sentence in `waits_for`, such as `approve`, `owner` or `delay`.",
+        "wait_left_s": "How long the node still waited for the signers that its policy names, when it answered.",
+        "delay_ends_ms": "When the delay that the node's policy imposes ends.",
     },
     "Origin": {"": "Where a payment was started. `chain` is a spend that was found in a block."},
     "Outcome": {

@@ -128,8 +128,7 @@ class ServiceSigner:
 
 
 def _with_delay(payment: Payment, attempt: Attempt, news: RequestNews) -> Attempt:
-    codes = [code for said in news.verdicts if said.decision in ("ask", "wait") for code in said.codes]
-    return replace(attempt, is_delayed=True) if needs_a_week(payment, attempt, codes) else attempt
+    return replace(attempt, is_delayed=True) if needs_a_week(payment, attempt, news.verdicts) else attempt
 
 
 def _is_new(news: RequestNews | None, attempt: Attempt) -> bool:

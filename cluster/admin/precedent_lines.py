@@ -17,27 +17,20 @@ from cluster.admin.one_owner import has_one_owner
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.signing import PayeeRefused, PayeeRemoved, Report
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
     REPEAT_MS,
     WARNS_MS,
-    PayeeRefused,
-    PayeeRemoved,
     Precedent,
     coins_in,
     labelled,
     most_telling,
     paid_outputs,
     payments_in,
+    refusal_among,
 )
 from cluster.protocol.requests.proof_requests import text_id_in
-from cluster.protocol.requests.report_codes import (
-    MAX_REFUSALS_TOLD,
-    people_in,
-    refusals_in,
-    removal_in,
-    repeat_in,
-)
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Replies
@@ -83,12 +76,14 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     ]
     waiting = (other.subject for other in tickets.live() if other.judgement.decision is not Decision.REFUSE)
     earlier += _open_alike(subject.spend, waiting, wall_ms)
-    codes = {name: verdict.codes for name, verdict in ticket.votes.verdicts(wall_ms).items()}
-    codes[node.roster.name_of(node.me)] = ticket.judgement.reports
-    screen = _screen_at(node, subject, codes, wall_ms)
+    verdicts = ticket.votes.verdicts(wall_ms)
+    reports = {name: verdict.report for name, verdict in verdicts.items()}
+    reports[node.roster.name_of(node.me)] = ticket.judgement.report
+    screen = _screen_at(node, subject, reports, wall_ms)
+    by_owner = {name for name, verdict in verdicts.items() if OWNER_NO in verdict.codes}
     stored = {record.party for record in known.refused.of_request(ticket.request_id)}
     others = (entry for entry in node.roster.nodes if entry.name != node.roster.name_of(node.me))
-    refusing = [e.name for e in others if e.identity in stored or OWNER_NO in codes.get(e.name, ())]
+    refusing = [e.name for e in others if e.identity in stored or e.name in by_owner]
     what = "this payment" if subject.proof is None else "this text"
     texts = {} if subject.proof is None else known.of_text(subject, wall_ms)
     return [
@@ -100,11 +95,11 @@ def precedents_at_node(node: Node, ticket: Ticket, wall_ms: int) -> list[str]:
     ]
 
 
-def _screen_at(node: Node, subject: Subject, codes: Mapping[str, Iterable[str]], wall_ms: int) -> _Screen:
+def _screen_at(node: Node, subject: Subject, reports: Mapping[str, Report], wall_ms: int) -> _Screen:
     roster, judge = node.roster, node.judge
     is_personal = has_one_owner(judge.profiles.profile_for(subject.wallet.wallet_id), roster)
     suspended = tuple(entry.name for entry in roster.nodes if entry.identity in judge.suspensions.keys)
-    return _Screen(subject.spend, roster, node.me, codes, wall_ms, is_personal, suspended)
+    return _Screen(subject.spend, roster, node.me, reports, wall_ms, is_personal, suspended)
 
 
 def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tuple[str, ...]:
@@ -113,9 +108,8 @@ def refusals_of_draft(node: Node, judge: Judge, draft: Subject, now: Now) -> tup
     removal = precedents.removed(draft)
     if not (known := precedents.to_show(draft, now.wall_ms)) and removal is None:
         return ()
-    reports = judge.judge(draft, Replies(refusals=precedents.refusals_of(draft)), now).reports
-    codes = {node.roster.name_of(node.me): reports}
-    screen = _screen_at(node, draft, codes, now.wall_ms)
+    report = judge.judge(draft, Replies(refusals=precedents.refusals_of(draft)), now).report
+    screen = _screen_at(node, draft, {node.roster.name_of(node.me): report}, now.wall_ms)
     return (*screen.removals(removal), *screen.refusals(known))
 
 
@@ -127,7 +121,7 @@ def precedents_at_approver(person: Person, view: RequestView, answered: Answered
     for asked, old in _related(person, view, answered, wall_ms - WARNS_MS):
         at_ms = answered.replied_at_ms.get(asked.spend_id, asked.at_ms)
         if answered.refused_by(asked):
-            refused.append(PayeeRefused.among(spend, payments_in(old), answered.me, at_ms))
+            refused.append(refusal_among(spend, payments_in(old), answered.me, at_ms))
         elif answered.is_approved(asked) and at_ms > wall_ms - REPEAT_MS:
             about = asked.id, asked.spend_id, at_ms
             earlier.append(Precedent("approved", *about, coins_in(old), payments_in(old)))
@@ -136,8 +130,8 @@ def precedents_at_approver(person: Person, view: RequestView, answered: Answered
     )
     earlier += _open_alike(spend, (other.subject for other in waiting), wall_ms)
     name_of = person.roster.name_of
-    codes = {name_of(key): seen.verdict.codes for key, seen in view.nodes.items() if seen.verdict is not None}
-    screen = _Screen(spend, person.roster, answered.me, codes, wall_ms)
+    reports = {name_of(key): seen.verdict.report for key, seen in view.nodes.items() if seen.verdict}
+    screen = _Screen(spend, person.roster, answered.me, reports, wall_ms)
     return [*screen.removals(), *screen.refusals(filter(None, refused)), *screen.repeats(earlier)]
 
 
@@ -175,12 +169,12 @@ def _related(
 
 @dataclass(frozen=True, slots=True)
 class _Screen:
-    """Words the warnings about `spend` for the party `me`. `codes` has each node's verdict codes, by its name."""
+    """Words the warnings about `spend` for the party `me`. `reports` has each node's report, by its name."""
 
     spend: Spend
     roster: Roster
     me: bytes
-    codes: Mapping[str, Iterable[str]]
+    reports: Mapping[str, Report]
     wall_ms: int
     has_one_owner: bool = False
     suspended: tuple[str, ...] = ()
@@ -194,8 +188,8 @@ class _Screen:
 
     def removals(self, own: PayeeRemoved | None = None) -> Iterator[str]:
         tellers: dict[PayeeRemoved, list[str]] = {} if own is None else {own: []}
-        for name, codes in self.codes.items():
-            if (told := removal_in(codes)) is not None and told != own:
+        for name, report in self.reports.items():
+            if (told := report.removal) is not None and told != own:
                 tellers.setdefault(told, []).append(name)
         for removal, names in tellers.items():
             output = next((it for it in paid_outputs(self.spend) if it.index == removal.output), None)
@@ -211,11 +205,11 @@ class _Screen:
         tellers: dict[PayeeRefused, list[str]] = {}
         known = list(own)
         firsts = {self._undated(refusal): refusal for refusal in known}
-        for name, codes in self.codes.items():
-            told = refusals_in(codes)[:MAX_REFUSALS_TOLD]
+        for name, report in self.reports.items():
+            told = report.refusals
             for refusal in dict.fromkeys(firsts.setdefault(self._undated(one), one) for one in told):
                 tellers.setdefault(refusal, []).append(name)
-        lines = [self._refusal(refusal, []) for refusal in most_telling(known, MAX_REFUSALS_TOLD)]
+        lines = [self._refusal(refusal, []) for refusal in most_telling(known)]
         lines += [self._refusal(refusal, names) for refusal, names in tellers.items() if refusal not in known]
         return filter(None, lines)
 
@@ -249,7 +243,7 @@ class _Screen:
         line += f" at {local_date(1000 * refusal.at_s)}"
         line += f" (according to {', '.join(tellers)})" if tellers else ""
         until_ms = refusal.at_s * 1000 + BINDS_MS
-        if until_ms > self.wall_ms and any(party.name in people_in(codes) for codes in self.codes.values()):
+        if until_ms > self.wall_ms and any(party.name in report.people for report in self.reports.values()):
             approval = "your approval" if who == "you" else f"the approval of {who}"
             line += f"; so until {local_date(until_ms)} this needs {approval}"
         return line
@@ -277,8 +271,8 @@ class _Screen:
             text = _HOW[one.how].format(what=what, when=local_date(one.at_ms), id=one.request_id.hex()[:8])
             yield labelled("repeat", f"{text}; {advice}")
         tellers: dict[str, list[str]] = {}
-        for name, codes in self.codes.items():
-            short_id = repeat_in(codes)
+        for name, report in self.reports.items():
+            short_id = (report.repeat_of or b"").hex()
             if short_id and not any(one.request_id.hex().startswith(short_id) for one in shown):
                 tellers.setdefault(short_id, []).append(name)
         for short_id, names in tellers.items():

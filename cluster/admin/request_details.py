@@ -5,7 +5,7 @@ All of it is only displayed, and affects no decision.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -16,16 +16,9 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
+from cluster.protocol.messages.signing import Report
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.notes import read_note
-from cluster.protocol.requests.report_codes import (
-    NEEDS_OWNER,
-    age_code,
-    delay_end_in,
-    lasts_in,
-    tallies_in,
-    used_up_code,
-)
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
@@ -104,7 +97,7 @@ def _waits(judgement: Judgement, policy_ms: int, wall_ms: int) -> dict[str, obje
     waits: dict[str, object] = {}
     if judgement.decision is Decision.WAIT and judgement.wait_until_ms is not None:
         # With days and hours, the node may judge again long before the end, which it reports rounded up to a minute.
-        least_ms = (delay_end_in(judgement.reports) or 0) - 60_000 - wall_ms
+        least_ms = (judgement.report.delay_ends_s - 60) * 1000 - wall_ms
         waits["wait_ms"] = max(0, judgement.wait_until_ms - policy_ms, least_ms)
     if (wait := judgement.role_wait) is not None and wait.left_ms:
         waits |= {"awaited_roles": list(wait.roles), "awaited_ms": wait.left_ms}
@@ -130,8 +123,8 @@ def approvals_at_node(
     approvals, own = _answers_at_node(node, ticket, wall_ms, foreseen), ticket.judgement
     if ticket.state is not State.OPEN:
         return _with_receipts(approvals, node, ticket) if ticket.said_no else approvals
-    others = (code for verdict in ticket.votes.verdicts(wall_ms).values() for code in verdict.codes)
-    ends_ms = _ends_ms(approvals, ticket.votes.approved_at_ms(), lasts_in((*own.reports, *others)))
+    others = (verdict.report for verdict in ticket.votes.verdicts(wall_ms).values())
+    ends_ms = _ends_ms(approvals, ticket.votes.approved_at_ms(), _lasts_ms((own.report, *others)))
     if own.owner_ends_ms is not None:
         ends_ms[node.roster.name_of(node.me)] = own.owner_ends_ms
     return _with_ends(
@@ -165,9 +158,12 @@ def _answers_at_node(node: Node, ticket: Ticket, wall_ms: int, foreseen: Judgeme
     replies |= {roster.name_of(reply.identity): reply.yes for reply in counted}
     stances = {name: Stance.of(verdict) for name, verdict in shown.items()}
     own = foreseen or ticket.judgement
-    codes = _own_codes(node, ticket, own)
+    report = node.signing.verdicts.report(own.report, own.used_up)
+    report = replace(report, needs_owner=report.needs_owner or ticket.judgement.asks_owner)
     decision = ticket.judgement.decision if own.approves else own.decision
-    stances[roster.name_of(node.me)] = Stance(decision, codes, own.conditions, own.policy_digest, wall_ms)
+    stances[roster.name_of(node.me)] = Stance(
+        decision, own.codes, own.conditions, own.policy_digest, report, own.signer_wait, wall_ms
+    )
     approvals = _without(_approvals(ticket.subject, roster, verdicts, replies), uncounted(roster, stances))
     # The others may sign without this node's owner. After any other refusal, their verdicts may be outdated.
     is_open = ticket.live or (ticket.state is State.REFUSED and ticket.judgement.codes == (OWNER_NO,))
@@ -178,17 +174,8 @@ def _answers_at_node(node: Node, ticket: Ticket, wall_ms: int, foreseen: Judgeme
     still = fewest_acts(ticket.subject, roster, stances, approvers, air_gap=ticket.votes.air_gap)
     approvals = _with_still(approvals, still)
     # The others' verdicts arrive later than a reply, so only this node's own count shows that one has lapsed.
-    is_short = any(tally.have < min(tally.need, len(approvers)) for tally in tallies_in(codes))
+    is_short = any(tally.have < min(tally.need, len(approvers)) for tally in report.tallies)
     return _with_lapsed(approvals) if is_short else approvals
-
-
-def _own_codes(node: Node, ticket: Ticket, judgement: Judgement) -> tuple[str, ...]:
-    """Return the codes that a verdict with this judgement has, apart from its warnings."""
-    codes = [*judgement.codes, *judgement.reports, *node.signing.verdicts.suspended_codes()]
-    codes += [NEEDS_OWNER] if ticket.judgement.asks_owner else []
-    codes += [] if judgement.role_wait is None else [age_code(judgement.role_wait)]
-    codes += [] if judgement.used_up is None else [used_up_code(judgement.used_up)]
-    return tuple(codes)
 
 
 def _without(approvals: Approvals, suspended: Collection[str]) -> Approvals:
@@ -214,7 +201,7 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     approvals = _answers_at_approver(person, view)
     if view.state in ENDED:
         return approvals
-    lasts_ms = lasts_in(code for seen in view.nodes.values() if seen.verdict for code in seen.verdict.codes)
+    lasts_ms = _lasts_ms(seen.verdict.report for seen in view.nodes.values() if seen.verdict)
     approved_ms = view.votes.approved_at_ms()
     if view.body is not None:
         approved_ms[person.name] = view.body.said_at_ms
@@ -251,6 +238,12 @@ def _answers_at_approver(person: Person, view: RequestView) -> Approvals:
     if still is not None and view.body is not None and view.body.yes and is_on_its_way:
         return _with_still(approvals, still.after_approval_by(person.name))
     return _with_lapsed(_with_still(approvals, still))
+
+
+def _lasts_ms(reports: Iterable[Report]) -> int | None:
+    return min(
+        (report.approval_lasts_s * 1000 for report in reports if report.approval_lasts_s), default=None
+    )
 
 
 def _ends_ms(approvals: Approvals, approved_ms: Mapping[str, int], lasts_ms: int | None) -> dict[str, int]:

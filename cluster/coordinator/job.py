@@ -23,7 +23,6 @@ from cluster.protocol.messages.kinds import (
     Verdict,
 )
 from cluster.protocol.requests.approvals import NONCE_MARGIN_MS
-from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.scheme import Signer
@@ -214,12 +213,11 @@ class Job:
 
         These are refusals, and reports of a wait for other nodes that still runs (`quorum.or_after`).
         """
-        waits = {node: wait_in(verdict.codes) for node, (verdict, _) in self.verdicts.items()}
         objections = tuple(
             signed
             for node, (verdict, signed) in self.verdicts.items()
             if verdict.decision is Decision.REFUSE
-            or ((wait := waits[node]) is not None and wait.left_ms and verdict.expires_at_ms >= now.wall_ms)
+            or (verdict.signer_wait and verdict.signer_wait.left_s and verdict.expires_at_ms >= now.wall_ms)
         )
         if not objections:
             return None

@@ -151,7 +151,7 @@ class NodeAnswers:
             job.approved_at_ms[node] = turn.now.monotonic_ms
         else:
             self._sessions.lost(job, node, turn)
-        if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):
+        if before is None or _shown(before[0]) != _shown(verdict):
             self._judge_refusals(job, turn)
             job.untold = True
         if job.untold and is_owners_refusal(verdict):
@@ -196,3 +196,7 @@ class NodeAnswers:
         if node in job.arrivals:
             job.arrivals.remove(node)
         job.arrivals.append(node)
+
+
+def _shown(verdict: Verdict) -> tuple[object, ...]:
+    return verdict.decision, verdict.codes, verdict.signer_wait, verdict.report

@@ -14,7 +14,6 @@ from cluster.coordinator.presence import Presence
 from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.board import NEVER
-from cluster.protocol.requests.report_codes import AS_RESCUE
 
 
 class StopGate:
@@ -79,6 +78,6 @@ class StopGate:
 
 def _is_urgent(job: Job, node: bytes) -> bool:
     """Return True for a refund, and for what a node's policy calls a rescue. A node that lies exempts only itself."""
-    if node in job.verdicts and AS_RESCUE in job.verdicts[node][0].codes:
+    if node in job.verdicts and job.verdicts[node][0].is_rescue:
         return True
     return job.subject.spend.is_refund and not job.subject.spend.outputs_to_others

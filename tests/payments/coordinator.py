@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 
+from msgspec import structs
 from payments.bitcoin import Bitcoin
 from payments.stand_ins import Setting
 
@@ -19,6 +20,7 @@ from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.codec import Identity, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request, Verdict
+from cluster.protocol.messages.signing import Report
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.protocol.records.log import Body
@@ -205,8 +207,10 @@ class Connection:
             return
         view.state = StatusState.REFUSED if nodes in ("refuse", "unproven refusal") else StatusState.OPEN
         if nodes in _DECISIONS:
-            codes = ("policy-hours", f"delay-until-{now_ms // 1000 + 3600}") if nodes == "night" else ()
+            codes = ("policy-hours",) if nodes == "night" else ()
             verdict = Verdict(
                 _DECISIONS[nodes], codes, NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), view.asked.expires_at_ms
             )
+            if nodes == "night":
+                verdict = structs.replace(verdict, report=Report(delay_ends_s=now_ms // 1000 + 3600))
             view.nodes = {node.identity: NodeView("online", verdict) for node in self._party.roster.nodes}

@@ -12,7 +12,6 @@ from cluster.protocol.messages.kinds import ApproverReply, Kind
 from cluster.protocol.messages.people import PassedReply
 from cluster.protocol.records.journal import ApproverReplyRecord
 from cluster.protocol.records.precedents import KeptReplyRecord
-from cluster.protocol.requests.report_codes import people_in
 from cluster.signer.node.requests.refused_payees import Said
 
 
@@ -49,7 +48,7 @@ def awaited(firm, *paid, coins="b"):
     """Return the nodes that wait for ann."""
     view = firm.pay(*paid, coins=coins)
     verdicts = {firm.world.roster.name_of(key): node.verdict for key, node in view.nodes.items()}
-    return {name for name, verdict in verdicts.items() if "ann" in people_in(verdict.codes)}
+    return {name for name, verdict in verdicts.items() if "ann" in verdict.report.people}
 
 
 @pytest.mark.parametrize("is_readable", [True, False])

@@ -13,7 +13,6 @@ from cluster.admin.precedent_lines import precedents_at_approver
 from cluster.admin.request_shown import request_shown
 from cluster.devices.client_views import SigningView
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.requests.report_codes import people_in
 from cluster.signer.node.owner_commands import ClockConfirmed
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -61,7 +60,7 @@ class Office:
         verdicts = [node.verdict for node in view.nodes.values() if node.verdict is not None]
         assert verdicts
         assert Decision.REFUSE not in {verdict.decision for verdict in verdicts}
-        return {name for verdict in verdicts for name in people_in(verdict.codes)}
+        return {name for verdict in verdicts for name in verdict.report.people}
 
     def later(self, ms: int) -> None:
         self.world.advance(ms)

@@ -40,7 +40,6 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import sign_intent
 from cluster.protocol.requests.precedents import payees_of
-from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject, describe, request_number
 from cluster.protocol.roster.roster import ClientEntry, Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -262,7 +261,7 @@ class Siege:
         assert isinstance(verdict, Verdict), verdict
         if verdict.decision is Decision.APPROVE:
             return "yes"
-        codes = "+".join(code.removeprefix("policy-") for code in reason_codes(verdict.codes))
+        codes = "+".join(code.removeprefix("policy-") for code in verdict.codes)
         return codes if verdict.decision is Decision.REFUSE else f"{verdict.decision.name.lower()}:{codes}"
 
     def asks(self, psbt: bytes, intent: SignedMessage | str | None = EXACT, by: str = "desk") -> str:

@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from msgspec import msgpack
-
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.payment_state.doubts import NOT_DOUBTED
-from assent._client.payment_state.unrecorded import note_answers, verdicts_in
+from assent._client.payment_state.unrecorded import note_answers, verdicts_column, verdicts_in
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
@@ -130,7 +128,7 @@ class ChannelIndex:
             note_answers(db, payment_id, verdicts, is_delayed=False)
             db.execute(
                 "UPDATE channel_payment SET verdicts = ?, is_reported = 0 WHERE payment = ?",
-                (msgpack.encode(verdicts), payment_id),
+                (verdicts_column(verdicts), payment_id),
             )
 
     def _ids(self, query: str, *values: object) -> list[bytes]:

@@ -7,8 +7,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Any
 
-from msgspec import msgpack
-
 from assent._client.payment_state.channel_index import ChannelIndex, InvoiceIndex
 from assent._client.payment_state.intents import NEXT_INTENT
 from assent._client.payment_state.listed_spends import LISTED_TABLE, ListedSpends
@@ -22,7 +20,7 @@ from assent._client.payment_state.model import (
 )
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
-from assent._client.payment_state.unrecorded import note_answers, verdicts_in
+from assent._client.payment_state.unrecorded import note_answers, verdicts_column, verdicts_in
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
@@ -250,7 +248,7 @@ class PaymentIndex:
             note_answers(db, txid, verdicts, is_delayed=is_delayed)
             db.execute(
                 "UPDATE payment_attempt SET verdicts = ?, is_delayed = max(is_delayed, ?) WHERE txid = ?",
-                (msgpack.encode(verdicts), is_delayed, txid),
+                (verdicts_column(verdicts), is_delayed, txid),
             )
 
     def add_last_answers(self, request_id: bytes, answers: Sequence[NodeVerdict]) -> None:

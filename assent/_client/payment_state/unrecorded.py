@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from enum import IntEnum
 from sqlite3 import Connection
 
-from msgspec import msgpack
-from msgspec.structs import astuple, replace
+from msgspec import ValidationError, msgpack
+from msgspec.structs import astuple
 
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
@@ -21,6 +21,7 @@ from cluster.protocol.records.payments import (
     Answers,
     AnswersRecord,
     AppRequestRecord,
+    StoredAnswer,
     SwapProviderRecord,
     SwapTakenRecord,
 )
@@ -34,6 +35,7 @@ __all__ = [
     "note_fact",
     "records_of_facts",
     "recorded_provider",
+    "verdicts_column",
     "verdicts_in",
 ]
 
@@ -104,15 +106,18 @@ def note_answers(db: Connection, ref: bytes, answers: Sequence[NodeVerdict], *, 
 
 def verdicts_in(stored: bytes | None) -> tuple[NodeVerdict, ...]:
     """Decode a column `verdicts`."""
-    return tuple(map(_with_kinds, msgpack.decode(stored, type=tuple[NodeVerdict, ...]))) if stored else ()
+    try:
+        answers = msgpack.decode(stored, type=tuple[StoredAnswer, ...]) if stored else ()
+    except ValidationError:
+        from assent_migrations.verdicts import answers_in_column
+
+        answers = answers_in_column(stored or b"")
+    return tuple(NodeVerdict(*answer) for answer in answers)
 
 
-def _with_kinds(verdict: NodeVerdict) -> NodeVerdict:
-    if verdict.wait_kinds or not verdict.waits_for:
-        return verdict
-    from assent_migrations.sentences import kind_of_wait
-
-    return replace(verdict, wait_kinds=tuple(map(kind_of_wait, verdict.waits_for)))
+def verdicts_column(verdicts: Sequence[NodeVerdict]) -> bytes:
+    """Encode a column `verdicts`."""
+    return msgpack.encode([astuple(verdict) for verdict in verdicts])
 
 
 def has_due_facts(book: WalletDb, *, or_any: bool = False) -> bool:
@@ -170,7 +175,7 @@ def _index_answers(db: Connection, answers: Answers) -> None:
     newer = "SELECT 1 FROM unrecorded_fact WHERE kind = 0 AND ref = ? AND seen_ms > ?"
     if db.execute(newer, (answers.ref, answers.seen_ms)).fetchone():
         return  # answers are stored without the client's lock, so more have come while this record was written
-    verdicts = msgpack.encode([NodeVerdict(*verdict) for verdict in answers.verdicts])
+    verdicts = msgpack.encode(answers.verdicts)
     db.execute(
         "UPDATE payment_attempt SET verdicts = ?1, is_delayed = max(is_delayed, ?3)"
         " WHERE txid = ?2 AND (verdicts IS NOT ?1 OR is_delayed < ?3)",

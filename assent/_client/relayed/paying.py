@@ -42,7 +42,6 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Result, Wish, expect
-from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
@@ -309,7 +308,7 @@ class RelayedCommand:
             outcome = outcome_of(info_of(payment), was_broadcast=self._was_broadcast)
             return result_of(self.service.wallet.charter.name, standing, outcome)
         needs_people = payment.request_id and any(
-            said.decision in ("ask", "wait") or wait_left(said.codes) for said in payment.approvals
+            said.decision in ("ask", "wait") or said.wait_left_s for said in payment.approvals
         )
         if late_s < (0 if needs_people else _OVERRUN_S):
             return None
@@ -389,9 +388,9 @@ def _waits(payment: PaymentShown) -> Iterator[Event]:
         if said.decision == "ask" and awaited and not needs_owner(said.codes):
             yield NodeHolds(said.node, decided(Decision.ASK, said.codes))
         elif said.decision == "ask":
-            yield ApprovalAwaited(said.node, reason_codes(said.codes), request_id)
+            yield ApprovalAwaited(said.node, said.codes, request_id)
         elif said.decision == "wait":
-            yield NodeDelays(said.node, reason_codes(said.codes), request_id)
+            yield NodeDelays(said.node, said.codes, request_id)
         else:
             yield NodeRefused(said.node, said.codes)
     if awaited:
@@ -405,5 +404,5 @@ def _waits(payment: PaymentShown) -> Iterator[Event]:
 def _signers_awaited(payment: PaymentShown) -> Iterator[Event]:
     """Yield how long each approving node still waits for the signers that its policy names."""
     for said in info_of(payment).approvals if payment.request_id is not None else ():
-        if said.decision == "approve" and (wait := wait_left(said.codes)):
+        if said.decision == "approve" and (wait := wait_left(said.wait_left_s)):
             yield NodeReported(said.node, wait)

@@ -14,7 +14,6 @@ from cluster.process.device_connection import now
 from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.requests.report_codes import reason_codes
 from policy.profile.wording import place
 from taproot import SpendOutput
 
@@ -85,7 +84,7 @@ def _counted_codes(view: SigningView) -> dict[str, int]:
     if view.state == StatusState.REJECTED:
         return dict.fromkeys(view.codes, 1)
     refusals = (node.verdict.codes for node in view.nodes.values() if node.verdict and node.refuses)
-    return dict(Counter(code for codes in refusals for code in dict.fromkeys(reason_codes(codes))))
+    return dict(Counter(code for codes in refusals for code in dict.fromkeys(codes)))
 
 
 def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:

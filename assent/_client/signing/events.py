@@ -17,7 +17,6 @@ from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.match_words import request_words
-from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.still_needed import BudgetsUsed
 from cluster.protocol.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, NODE_BEHIND, awaits_chain
@@ -38,13 +37,12 @@ IN_THE_APP = "approve it in the app"
 
 def with_codes(text: str, codes: Collection[str]) -> str:
     """Append verdict codes to `text` in parentheses, if there are any."""
-    reasons = reason_codes(codes)
-    return f"{text} ({', '.join(reasons)})" if reasons else text
+    return f"{text} ({', '.join(codes)})" if codes else text
 
 
 def needs_owner(codes: Collection[str]) -> bool:
     """Return False if a verdict that asks, with these codes, lacks only approvers and not the node's owner."""
-    lacking = set(reason_codes(codes)) - CHAIN_TAGS
+    lacking = set(codes) - CHAIN_TAGS
     return not lacking or not lacking <= APPROVER_CODES
 
 

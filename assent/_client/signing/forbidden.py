@@ -9,9 +9,8 @@ from assent._client.signing.forecasts import dry_run
 from cluster.admin.refused_outputs import payee_tags, refused_alone
 from cluster.devices.client_views import SigningView
 from cluster.errors import Refused, one_line
-from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.kinds import Decision, DryRunReply, Verdict
 from cluster.protocol.requests.bad_request import VOID_REQUESTS
-from cluster.protocol.requests.report_codes import outputs_in
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import DENY, OWNER_NO, PERSON_NO, TIER, UNLESS, WAIT_CANCELLED
 from policy.profile.wording import place, sats
@@ -74,21 +73,24 @@ def forbidden_outputs(view: SigningView) -> list[SpendOutput]:
 
     Return none if somebody has rejected the request, since that was about all of its payees.
     """
-    codes = {key: node.verdict.codes for key, node in view.nodes.items() if node.verdict and node.refuses}
-    if _was_rejected(view, codes):
-        return []
-    return _named_by_enough(view.subject, codes)
+    return [] if _was_rejected(view) else _named_by_enough(view.subject, _refusing(view))
 
 
 def is_about_the_sender(view: SigningView) -> bool:
     """Return True if nobody rejected a refused request, and it failed only for a suspended or removed client."""
-    codes = {key: node.verdict.codes for key, node in view.nodes.items() if node.verdict and node.refuses}
-    others = [key for key, each in codes.items() if VOID_REQUESTS.keys().isdisjoint(each)]
-    return not _was_rejected(view, codes) and not _leaves_no_quorum(view.subject, others)
+    others = [
+        key for key, verdict in _refusing(view).items() if VOID_REQUESTS.keys().isdisjoint(verdict.codes)
+    ]
+    return not _was_rejected(view) and not _leaves_no_quorum(view.subject, others)
 
 
-def _was_rejected(view: SigningView, codes: Mapping[bytes, Sequence[str]]) -> bool:
-    return False in view.votes.replies().values() or any(_REJECTIONS.intersection(c) for c in codes.values())
+def _refusing(view: SigningView) -> dict[bytes, Verdict]:
+    return {key: node.verdict for key, node in view.nodes.items() if node.verdict and node.refuses}
+
+
+def _was_rejected(view: SigningView) -> bool:
+    codes = {code for verdict in _refusing(view).values() for code in verdict.codes}
+    return False in view.votes.replies().values() or not _REJECTIONS.isdisjoint(codes)
 
 
 def check_not_forbidden(
@@ -98,20 +100,24 @@ def check_not_forbidden(
 
     `paying_only` drafts a part of the payment. Without answers, the request itself will tell.
     """
-    codes, paid = _refusals(client, subject), subject.spend.outputs_to_others
-    tags = {key: payee_tags(each) for key, each in codes.items()}
+    refusals, paid = _refusals(client, subject), subject.spend.outputs_to_others
+    tags = {key: payee_tags(reply.codes) for key, reply in refusals.items()}
     name_of = client.party.need_roster().name_of
-    is_unlisted = any("policy-destination" in each for each in codes.values())
+    is_unlisted = any("policy-destination" in reply.codes for reply in refusals.values())
     advice = (
         "; to allow a payee, run `assent policy allow ADDRESS --name WHO` on a node" if is_unlisted else ""
     )
-    if outputs := _named_by_enough(subject, codes):
-        refusing = ", ".join(sorted(name_of(key) for key, each in codes.items() if outputs_in(each)))
+    if outputs := _named_by_enough(subject, refusals):
+        refusing = ", ".join(
+            sorted(name_of(key) for key, reply in refusals.items() if reply.report.forbidden)
+        )
         raise forbidden_error(refusing, outputs, advice)
 
     def why_refused(part: Sequence[SpendOutput]) -> str:
-        said = codes if len(part) == len(paid) else _refusals(client, paying_only(part), codes)
-        same = {key: both for key in tags if (both := tags[key].intersection(said.get(key, ())))}
+        said = refusals if len(part) == len(paid) else _refusals(client, paying_only(part), refusals)
+        same = {
+            key: both for key in tags if key in said and (both := tags[key].intersection(said[key].codes))
+        }
         if not _leaves_no_quorum(subject, same):
             return ""
         reasons = sorted({tag for each in same.values() for tag in each})
@@ -131,17 +137,17 @@ def check_not_forbidden(
 
 def _refusals(
     client: ClientSession, subject: Subject, awaited: Collection[bytes] = ()
-) -> dict[bytes, Sequence[str]]:
+) -> dict[bytes, DryRunReply]:
     replies = dry_run(client, subject, awaited)[0].said
-    return {key: reply.codes for key, reply in replies.items() if reply.decision == Decision.REFUSE}
+    return {key: reply for key, reply in replies.items() if reply.decision == Decision.REFUSE}
 
 
 def _leaves_no_quorum(subject: Subject, nodes: Collection[bytes]) -> bool:
     return bool(nodes) and not subject.possible_without(subject.wallet.charter.participants(nodes))
 
 
-def _named_by_enough(subject: Subject, codes: Mapping[bytes, Sequence[str]]) -> list[SpendOutput]:
-    named = {key: outputs_in(each) for key, each in codes.items()}
+def _named_by_enough(subject: Subject, refusals: Mapping[bytes, Verdict | DryRunReply]) -> list[SpendOutput]:
+    named = {key: refusal.report.forbidden for key, refusal in refusals.items()}
 
     def is_forbidden(output: SpendOutput) -> bool:
         return _leaves_no_quorum(subject, [key for key, indexes in named.items() if output.index in indexes])

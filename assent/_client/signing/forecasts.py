@@ -12,7 +12,6 @@ from cluster.devices.dry_run import DryRunVerdicts
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.messages.kinds import Decision, DryRunReply
-from cluster.protocol.requests.report_codes import people_in, person_code, reason_codes
 from cluster.protocol.requests.subject import Subject
 
 __all__ = ["Forecast", "dry_run", "forecast"]
@@ -26,7 +25,8 @@ class Forecast(Struct, frozen=True):
 
     `decision` is None if the node did not answer. `room_for_another` is True if making the same payment a
     second time would not get a stricter verdict, for example by exceeding a spending limit. `other_release`
-    names both releases if the node did not answer because it runs another, and is otherwise empty.
+    names both releases if the node did not answer because it runs another, and is otherwise empty. `rejected_by`
+    names the approvers whom the node would ask because they have lately rejected a payment to these payees.
     """
 
     node: str
@@ -34,6 +34,7 @@ class Forecast(Struct, frozen=True):
     codes: tuple[str, ...]
     room_for_another: bool | None
     other_release: str = ""
+    rejected_by: tuple[str, ...] = ()
 
 
 def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, ...], str]:
@@ -73,5 +74,5 @@ def _all_answered(connection: ClientConnection, trial: DryRunVerdicts, nodes: Co
 def _forecast(node: str, answer: DryRunReply | None, other_release: str) -> Forecast:
     if answer is None:
         return Forecast(node, None, (), None, other_release)
-    codes = (*reason_codes(answer.codes), *map(person_code, people_in(answer.codes)))
-    return Forecast(node, Decision(answer.decision).name.lower(), codes, answer.again)
+    decision = Decision(answer.decision).name.lower()
+    return Forecast(node, decision, answer.codes, answer.again, rejected_by=answer.report.people)

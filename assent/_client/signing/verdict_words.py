@@ -10,15 +10,8 @@ from cluster.devices.client_views import NodeView
 from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.signing import NO_REPORT
 from cluster.protocol.requests.conditions import DELAY
-from cluster.protocol.requests.report_codes import (
-    CATCHING_UP,
-    delay_end_in,
-    people_in,
-    remaining_in,
-    tallies_in,
-    wait_in,
-)
 from cluster.protocol.requests.still_needed import StillNeeded, sentence
 from policy.judging.tags import NODE_BEHIND, awaits_chain
 from policy.profile.wording import remaining
@@ -60,14 +53,11 @@ def clock_problem(node: NodeView) -> str:
     return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""
 
 
-def wait_left(codes: Collection[str]) -> str:
-    """Describe how long a verdict with these codes still waits for particular signers, or return ""."""
-    wait = wait_in(codes)
-    if wait is None or not wait.left_ms:
+def wait_left(left_s: int | None) -> str:
+    """Describe how long a node still waits for particular signers, or return ""."""
+    if not left_s:
         return ""
-    once_approved = remaining_in(codes)
-    left_ms = max(wait.left_ms, once_approved.wait_left_s * 1000 if once_approved else 0)
-    return f"signs without the nodes that its policy names in {remaining(left_ms)}, unless one of them rejects it"
+    return f"signs without the nodes that its policy names in {remaining(left_s * 1000)}, unless one of them rejects it"
 
 
 def waits_for(
@@ -76,20 +66,20 @@ def waits_for(
     """Return a kind and a sentence for each thing that must still happen before this node signs."""
     if still is None:
         return []
-    codes = () if node.verdict is None else node.verdict.codes
-    asks_people = bool(tallies_in(codes) or people_in(codes))
-    acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
+    verdict = node.verdict
+    report = verdict.report if verdict else NO_REPORT
+    acts = [act for act in still.acts if (report.asks_people if act.kind == "approve" else name in act.names)]
     waits: list[tuple[str, str]] = [(act.kind, sentence(act)) for act in acts]
     if name in still.names("carry"):
         waits.append(("carry", carry_advice(request_id.hex())))
     if still.acts and still.acts[-1] in acts:  # the reasons follow the last act
         waits += [(still.acts[-1].kind, budget_text(used)) for used in still.budgets]
-    if NODE_BEHIND in codes:
+    if verdict and NODE_BEHIND in verdict.codes:
         waits.append(("catch_up", f"{name} must first learn what it missed while it was off or disconnected"))
-    elif CATCHING_UP in codes:
+    elif report.is_catching_up:
         text = f"the delay is over, but {name} must first learn whether anybody has cancelled the payment"
         waits.append(("catch_up", text))
-    if still.delay_ends_ms and (delay_end_in(codes) or wait_in(codes)):
+    if still.delay_ends_ms and verdict and (report.delay_ends_s or verdict.signer_wait):
         waits.append((DELAY, delay_text(still.delay_ends_ms)))
     return waits
 

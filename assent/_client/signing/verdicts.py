@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Protocol
 
 from msgspec import Struct, to_builtins
+from msgspec.structs import replace
 
 from assent._client.signing.awaited_words import lacking_view, still_condition, still_text
 from assent._client.signing.events import (
@@ -44,11 +45,6 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
-from cluster.protocol.requests.report_codes import (
-    NEEDS_OWNER,
-    reason_codes,
-    repeat_in,
-)
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_news
@@ -61,6 +57,7 @@ __all__ = [
     "awaited_text",
     "has_judged",
     "last_answers",
+    "node_verdict",
     "report_news",
     "short_request_id",
 ]
@@ -84,7 +81,8 @@ class NodeVerdict(Struct, frozen=True, omit_defaults=True):
 
     With `approver`, it is a person's reply instead: `node` is their name, and `decision` is approve or refuse.
     `waits_for` says what must still happen for this node to sign, if the quorum with the fewest acts has it.
-    `wait_kinds` has the kind of each of those sentences.
+    `wait_kinds` has the kind of each of those sentences. `wait_left_s` is how long the node still waited for the
+    signers that its policy names, and `delay_ends_ms` is when its delay ends. Each is None without such a wait.
     """
 
     node: str
@@ -94,6 +92,8 @@ class NodeVerdict(Struct, frozen=True, omit_defaults=True):
     approver: bool = False
     waits_for: tuple[str, ...] = ()
     wait_kinds: tuple[str, ...] = ()
+    wait_left_s: int | None = None
+    delay_ends_ms: int | None = None
 
 
 class Verdicts:
@@ -135,16 +135,16 @@ class Verdicts:
             events += self._unreported([RemedyKnown(busy_advice(is_rescue=view.subject.claims_rescue))])
         if deferred:
             return events
-        codes = {
-            code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
-        }
+        given = [node.verdict for node in self._nodes.values() if node.verdict is not None]
+        codes = {code for verdict in given for code in verdict.codes}
+        repeated = [verdict.report.repeat_of for verdict in given if verdict.report.repeat_of]
         before: list[Event] = [RequestIdentified(request_id)] if self._held_up else []
-        if self._held_up and (earlier := repeat_in(sorted(codes))):
-            before.append(RepeatReported(earlier))
+        if self._held_up and repeated:
+            before.append(RepeatReported(min(repeated).hex()))
         after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
         # Any owner who is asked may approve, also one whom the fewest acts leave out.
-        if {ASK, ASK_NUMBER, NEEDS_OWNER} & codes:
+        if {ASK, ASK_NUMBER} & codes or any(verdict.report.needs_owner for verdict in given):
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
         is_held = not all(awaits_news(each) for _, each in self._deciding(_HOLDING))
         if view.open and (is_held or (self._still is not None and self._still.is_blocked)):
@@ -303,15 +303,7 @@ class Verdicts:
         return tuple(self._verdict(self._roster.name_of(key), node) for key, node in self._nodes.items())
 
     def _verdict(self, name: str, node: NodeView) -> NodeVerdict:
-        waits = waits_for(self._still, name, node, self._request_id)
-        return NodeVerdict(
-            name,
-            node.reach,
-            None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
-            () if node.verdict is None else tuple(node.verdict.codes),
-            waits_for=tuple(text for _, text in waits),
-            wait_kinds=tuple(kind for kind, _ in waits),
-        )
+        return node_verdict(name, node, waits_for(self._still, name, node, self._request_id))
 
     def replies(self) -> tuple[NodeVerdict, ...]:
         """Return the latest signed reply of each approver who has given one, but no suspended one's approval."""
@@ -361,7 +353,7 @@ class Verdicts:
             if off_ms := node.clock_off_ms(system_clock().wall_ms):
                 return ClockWrong(name, off_ms)
             return (NodeIncompatible if node.reach == "version-mismatch" else NodeAbsent)(name, node.reach)
-        decision, codes = node.verdict.decision, reason_codes(node.verdict.codes)
+        decision, codes = node.verdict.decision, node.verdict.codes
         if decision is Decision.APPROVE:
             return ApprovalGiven(name) if name in self._held_up else NodeApproved(name)
         if decision is Decision.REFUSE:
@@ -372,13 +364,13 @@ class Verdicts:
             return NodeHolds(name, status_of(node))
         if decision is Decision.ASK:
             return ApprovalAwaited(name, codes, request_id, name in self._phones)
-        if NEEDS_OWNER in node.verdict.codes:  # the owner can approve while the delay runs
+        if node.verdict.report.needs_owner:  # the owner can approve while the delay runs
             return ApprovalAwaited(name, (ASK,), request_id, name in self._phones)
         return NodeDelays(name, codes, request_id, name in self._phones)
 
     def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
         return [
-            (self._roster.name_of(key), reason_codes(node.verdict.codes))
+            (self._roster.name_of(key), node.verdict.codes)
             for key, node in self._nodes.items()
             if node.verdict is not None and node.verdict.decision in decisions
         ]
@@ -389,6 +381,29 @@ class Verdicts:
             self._reported = {event for event in self._reported if not isinstance(event, ActsAwaited)}
         self._reported.update(new)
         return new
+
+
+def node_verdict(name: str, node: NodeView, waits: Sequence[tuple[str, str]] = ()) -> NodeVerdict:
+    """Return a node's state as results show it. `waits` has a kind and a sentence for each thing that it lacks."""
+    verdict = node.verdict
+    shown = NodeVerdict(
+        name,
+        node.reach,
+        None,
+        (),
+        waits_for=tuple(text for _, text in waits),
+        wait_kinds=tuple(kind for kind, _ in waits),
+    )
+    if verdict is None:
+        return shown
+    wait, report = verdict.signer_wait, verdict.report
+    return replace(
+        shown,
+        decision=verdict.decision.name.lower(),
+        codes=verdict.codes,
+        wait_left_s=wait and wait.left_s and max(wait.left_s, report.least_wait_s),
+        delay_ends_ms=report.delay_ends_s * 1000 or None,
+    )
 
 
 def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:

@@ -306,7 +306,7 @@ def _verdict(verdict: NodeVerdict) -> str:
     if verdict.approver and LAPSED in verdict.codes:
         return "the approval no longer counts, and must be given again"
     said = with_codes(decided(Decision[verdict.decision.upper()], verdict.codes), verdict.codes)
-    return f"{said}; {wait}" if (wait := wait_left(verdict.codes)) else said
+    return f"{said}; {wait}" if (wait := wait_left(verdict.wait_left_s)) else said
 
 
 def _quoted(text: str) -> str:

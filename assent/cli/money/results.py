@@ -12,7 +12,6 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.requests.report_codes import people_in
 from policy.profile.wording import sats
 
 __all__ = ["late_signature_text", "print_payment", "print_preview"]
@@ -82,7 +81,7 @@ def _print_forecast(output: Output, forecast: Forecast) -> None:
         return
     decision = Decision[forecast.decision.upper()]
     text = with_codes(decided(decision, forecast.codes), forecast.codes)
-    if refusers := people_in(forecast.codes):
+    if refusers := forecast.rejected_by:
         text += f"; {' and '.join(refusers)} refused this payee lately, so it needs their approval"
     text += _second_payment(decision, is_no_stricter=bool(forecast.room_for_another))
     output.talk(f"  {forecast.node}: {text}", _LEVELS.get(decision, Level.WARNING))

@@ -21,7 +21,6 @@ from cluster.protocol.requests.payee_proposals import (
     rule_in,
 )
 from cluster.protocol.requests.precedents import labelled
-from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.wording import utc_date
@@ -29,6 +28,7 @@ from policy.profile.wording import utc_date
 OWN_CHANGE = "own-change"
 """The code of a report if the proposal waits for the end of the owner's own policy change."""
 
+CATCHING_UP = "catching-up"
 CUT_OFF = "cut-off"
 """The code of a report if the cooldown runs once more, because the node reaches no coordinator."""
 

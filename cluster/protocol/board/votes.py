@@ -14,13 +14,12 @@ from cluster.protocol.messages.board import SignedStatement
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
 from cluster.protocol.messages.rejections import Rejected
+from cluster.protocol.messages.signing import SignerWait
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import check_person_about, read_person, read_verdict
-from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import OWNER_NO
-from policy.quorum import RoleWait
 
 __all__ = ["Votes", "is_owners_refusal", "is_policy_refusal", "verdict_order"]
 
@@ -47,10 +46,10 @@ class Votes:
         """True once a coordinator has shown a valid verdict."""
         return bool(self._verdicts)
 
-    def waits(self, wall_ms: int) -> tuple[RoleWait, ...]:
+    def waits(self, wall_ms: int) -> tuple[SignerWait, ...]:
         """Return the waits (`quorum.or_after`) that unexpired verdicts report."""
         current = (verdict for verdict in self._verdicts.values() if verdict.expires_at_ms >= wall_ms)
-        return tuple(wait for verdict in current if (wait := wait_in(verdict.codes)) is not None)
+        return tuple(verdict.signer_wait for verdict in current if verdict.signer_wait is not None)
 
     def replies(self) -> dict[str, bool]:
         """Return each approver's reply by name: True for an approval and False for a rejection."""

@@ -72,6 +72,122 @@ Roles = Annotated[tuple[Role, ...], Meta(max_length=MAX_TOLD_SET)]
 Digests = Annotated[tuple[Bytes32, ...], Meta(max_length=4)]
 
 
+MAX_TOLD_PEOPLE, MAX_TOLD_REFUSALS, MAX_TOLD_OUTPUTS, MAX_TOLD_SUSPENDED = 8, 4, 16, 18
+"""The most tallies or named approvers, earlier refusals, forbidden outputs and suspended parties in a `Report`."""
+
+MAX_TOLD_SECONDS, MAX_TOLD_COUNT = 10**10 - 1, 9_999
+"""A sender caps what it has from others at these, since nobody could read its verdict otherwise."""
+
+Seconds = Annotated[int, Meta(ge=0, le=MAX_TOLD_SECONDS)]
+Few = Annotated[int, Meta(ge=0, le=MAX_TOLD_COUNT)]
+Bytes4 = Annotated[bytes, Meta(min_length=4, max_length=4)]
+Bytes8 = Annotated[bytes, Meta(min_length=8, max_length=8)]
+
+
+class SignerWait(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node's wait for the nodes that its policy names (`quorum.or_after`). The age is rounded down.
+
+    `is_reported` is True if the node cannot count the age itself.
+    """
+
+    age_s: Seconds
+    delay_s: Seconds
+    is_reported: bool = False
+
+    @property
+    def left_s(self) -> int:
+        """The time until others may sign in their place, or 0."""
+        return max(0, self.delay_s - self.age_s)
+
+
+class RoleCount(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """How many approvals by people of `role` a node has and needs. An empty role counts different people."""
+
+    role: Annotated[str, Meta(max_length=31, pattern=r"^[a-z0-9-]*\Z")]
+    have: Few
+    need: Few
+
+
+class PayeeRefused(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An earlier refusal of `sats` to the payee of a request's `output`, and of `more` of its other payees.
+
+    `party` is the start of the identity key of an approver, or of a node whose owner refused.
+    """
+
+    output: Few
+    more: Few
+    at_s: Seconds
+    sats: Annotated[int, Meta(ge=0, le=10**16)]
+    party: Bytes8
+
+
+class PayeeRemoved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The removal of the payee of a request's `output`, and of `more` of its other payees, from the policies."""
+
+    output: Few
+    more: Few
+    at_s: Seconds
+    party: Bytes8
+
+
+class Remaining(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """Which of a verdict's demands will remain once the owner approves. `roles` has indexes into its roles.
+
+    `wait_left_s` is what will be left of the wait for those roles, if that is more than the verdict reports, or 0.
+    """
+
+    need_nodes: Few
+    roles: Annotated[tuple[Few, ...], Meta(max_length=16)]
+    asks_people: bool
+    has_delay: bool
+    wait_left_s: Seconds = 0
+
+
+class Report(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What a verdict tells screens. No signer acts on it, and it reveals no limit or list.
+
+    Attributes:
+        tallies: the approvals of the tiers that lack some.
+        people: the approvers who must answer, because they have rejected a payment to these payees.
+        needs_owner: the node waits, and lacks its owner's approval too.
+        is_catching_up: the time of a wait is over, but the node may have missed a cancellation.
+        delay_ends_s: the Unix time at which a delay ends, or 0.
+        approval_lasts_s: how long the node counts an approver's approval, or 0 if there is no limit.
+        forbidden: in a refusal, the outputs whose payees the node refuses at any amount.
+        repeat_of: the start of the id of a signed request that paid the same.
+        suspended: the start of the identity key of each suspended node or approver.
+        used_up: the fields of a `UsedUp`, with the times in seconds.
+        remaining: the demands that will remain once the owner approves, unless all will.
+    """
+
+    tallies: Annotated[tuple[RoleCount, ...], Meta(max_length=MAX_TOLD_PEOPLE)] = ()
+    people: Annotated[tuple[Role, ...], Meta(max_length=MAX_TOLD_PEOPLE)] = ()
+    needs_owner: bool = False
+    is_catching_up: bool = False
+    delay_ends_s: Seconds = 0
+    approval_lasts_s: Seconds = 0
+    forbidden: Annotated[tuple[Few, ...], Meta(max_length=MAX_TOLD_OUTPUTS)] = ()
+    repeat_of: Bytes4 | None = None
+    refusals: Annotated[tuple[PayeeRefused, ...], Meta(max_length=MAX_TOLD_REFUSALS)] = ()
+    removal: PayeeRemoved | None = None
+    suspended: Annotated[tuple[Bytes4, ...], Meta(max_length=MAX_TOLD_SUSPENDED)] = ()
+    used_up: tuple[bool, Seconds, Seconds] | None = None
+    remaining: Remaining | None = None
+
+    @property
+    def asks_people(self) -> bool:
+        """True if the node says which approvers it lacks."""
+        return bool(self.tallies or self.people)
+
+    @property
+    def least_wait_s(self) -> int:
+        """What the owner's approval will leave of a wait for other nodes, if it sets the wait back, or 0."""
+        return self.remaining.wait_left_s if self.remaining else 0
+
+
+NO_REPORT = Report()
+
+
 class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's decision on a signing request. An approval lasts until `expires_at_ms`, at most 15 minutes
     ahead.
@@ -79,7 +195,8 @@ class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     `codes` are short reason tags, as the full reasons stay on the node. `need_nodes`, `roles`, `never_only` and
     `policies` limit the acceptable co-signers (`policy.Conditions`). So that peers can detect lost records,
     `lineage`, `chain_height` and `chain_head` give the generation number, length and hash of the node's record
-    log.
+    log. `is_rescue` marks the approval of a spend that the node's policy defines as a rescue. Only screens read
+    `report`.
     """
 
     decision: Decision
@@ -94,6 +211,9 @@ class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     never_only: Annotated[tuple[Roles, ...], Meta(max_length=4)]
     policies: Annotated[tuple[tuple[Role, Digests], ...], Meta(max_length=4)]
     expires_at_ms: Millis
+    signer_wait: SignerWait | None = None
+    is_rescue: bool = False
+    report: Report = NO_REPORT
 
 
 class NonceRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -347,16 +347,21 @@ class AddressKeyRecord(Body, frozen=True):
     token: bytes | None = None
 
 
+StoredAnswer = tuple[
+    str, str, str | None, tuple[str, ...], bool, tuple[str, ...], tuple[str, ...], int | None, int | None
+]
+"""The fields of a `NodeVerdict`."""
+
+
 class Answers(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The answers, as of `seen_ms`, on the attempt with the txid `ref`, or on the channel payment with that id.
 
-    Each has a name, its reach, its decision, its codes, whether it is a person's, and what it waits for, as
-    sentences and as kinds. With `is_delayed`, a policy's delay has extended the attempt's deadline.
+    With `is_delayed`, a policy's delay has extended the attempt's deadline.
     """
 
     ref: bytes
     seen_ms: Millis
-    verdicts: tuple[tuple[str, str, str | None, tuple[str, ...], bool, tuple[str, ...], tuple[str, ...]], ...]
+    verdicts: tuple[StoredAnswer, ...]
     is_delayed: bool
 
 

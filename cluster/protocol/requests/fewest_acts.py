@@ -18,21 +18,10 @@ from typing import Literal
 from msgspec import structs
 
 from cluster.protocol.messages.kinds import Decision, Verdict
+from cluster.protocol.messages.signing import NO_REPORT, Report, RoleCount, SignerWait
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS, conditions_of
-from cluster.protocol.requests.report_codes import (
-    CATCHING_UP,
-    NEEDS_OWNER,
-    codes_once_approved,
-    delay_end_in,
-    people_in,
-    remaining_in,
-    suspended_in,
-    tallies_in,
-    used_up_in,
-    wait_in,
-)
 from cluster.protocol.requests.still_needed import Act, BudgetsUsed, StillNeeded, sentence
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
@@ -47,7 +36,6 @@ from policy.judging.tags import (
     awaits_news,
 )
 from policy.quorum import NO_DEMANDS, Conditions, Seat
-from policy.verdict import Tally
 
 __all__ = ["Stance", "fewest_acts", "uncounted"]
 
@@ -60,42 +48,47 @@ _NODE_ACTS: tuple[_NodeAct, ...] = ("carry", "connect", "answer", "unknown", "ow
 
 @dataclass(frozen=True, slots=True)
 class Stance:
-    """The parts of a node's verdict that say what it waits for, and with whom it would sign.
-
-    `at_ms` is the wall time of the verdict. `least_wait_ms` is what its owner's approval will leave of a wait.
-    """
+    """The parts of a node's verdict that say what it waits for, and with whom it would sign. `at_ms` is its time."""
 
     decision: Decision
     codes: tuple[str, ...]
     conditions: Conditions
     policy_digest: bytes
+    report: Report = NO_REPORT
+    signer_wait: SignerWait | None = None
     at_ms: int = 0
-    least_wait_ms: int = 0
 
     @classmethod
     def of(cls, verdict: Verdict) -> Stance:
         """Return the stance of a verified verdict, without the demands that its owner's approval will end."""
-        codes, conditions = verdict.codes, conditions_of(verdict)
-        if (remaining := remaining_in(codes)) is not None:
-            codes = codes_once_approved(codes, remaining)
+        codes, conditions, report, wait = (
+            verdict.codes,
+            conditions_of(verdict),
+            verdict.report,
+            verdict.signer_wait,
+        )
+        if (remaining := report.remaining) is not None:
             roles = tuple(role for index, role in enumerate(verdict.roles) if index in remaining.roles)
             conditions = structs.replace(conditions, need_nodes=remaining.need_nodes, roles=roles)
+            wait = wait if remaining.roles else None
+            if not remaining.asks_people:
+                codes = tuple(code for code in codes if code not in (ASK_PEOPLE, ASK_DISTINCT))
+                report = structs.replace(report, tallies=(), people=())
+            if not remaining.has_delay:
+                report = structs.replace(report, delay_ends_s=0)
         at_ms = verdict.expires_at_ms - VERDICT_LIFE_MS
-        least_wait_ms = 0 if remaining is None else remaining.wait_left_s * 1000
-        return cls(verdict.decision, codes, conditions, verdict.policy_digest, at_ms, least_wait_ms)
+        return cls(verdict.decision, codes, conditions, verdict.policy_digest, report, wait, at_ms)
 
     @property
     def wait_ends_ms(self) -> int:
         """The time from which the node signs without the roles that it awaits (`quorum.or_after`), or 0."""
-        wait = wait_in(self.codes)
-        left_ms = 0 if wait is None else max(wait.left_ms, self.least_wait_ms)
-        return self.at_ms + left_ms if left_ms else 0
+        left_s = self.signer_wait and max(self.signer_wait.left_s, self.report.least_wait_s)
+        return self.at_ms + left_s * 1000 if left_s else 0
 
     def suspended(self, roster: Roster) -> frozenset[str]:
         """Return the names of the nodes and approvers that are suspended at the node."""
-        prefixes = suspended_in(self.codes)
         parties = (*roster.nodes, *roster.people)
-        return frozenset(party.name for party in parties if party.identity.startswith(prefixes))
+        return frozenset(party.name for party in parties if party.identity.startswith(self.report.suspended))
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +98,7 @@ class _Node:
     seat: Seat
     act: _NodeAct | None
     conditions: Conditions = NO_DEMANDS
-    tallies: tuple[Tally, ...] = ()
+    tallies: tuple[RoleCount, ...] = ()
     people: tuple[str, ...] = ()
     delay_ends_ms: int = 0
     suspended: frozenset[str] = frozenset()
@@ -192,8 +185,9 @@ def _has_judged(stance: Stance) -> bool:
 def _budgets(stances: Mapping[str, Stance], suspended: Collection[str]) -> tuple[BudgetsUsed, ...]:
     names: dict[UsedUp, list[str]] = {}
     for name, stance in sorted(stances.items()):
-        if name not in suspended and (why := used_up_in(stance.codes)) is not None:
-            names.setdefault(why, []).append(name)
+        if name not in suspended and stance.report.used_up is not None:
+            is_restored, until_s, after_date_s = stance.report.used_up
+            names.setdefault(UsedUp(is_restored, until_s * 1000, after_date_s * 1000), []).append(name)
     return tuple(BudgetsUsed(tuple(nodes), why) for why, nodes in names.items())
 
 
@@ -234,7 +228,7 @@ def _blocked(
     refusing = [node for node in _willing(subject, roster, {}, ()) if node.name in refusals]
     has_ended = not subject.possible_without(frozenset(node.participant for node in refusing))
     # With `quorum.or_after`, the others may yet sign without a role that they demand now.
-    if has_ended or _is_accepted(willing) or any(wait_in(stance.codes) for stance in stances.values()):
+    if has_ended or _is_accepted(willing) or any(stance.signer_wait for stance in stances.values()):
         return None
     quorums = _accepted(subject, [*willing, *refusing])
     choices = [{node.name for node in quorum} & refusals.keys() for quorum in quorums]
@@ -271,9 +265,9 @@ def _willing(
         elif stance is None or not _has_judged(stance):
             yield _Node(entry.name, index, seat, "answer")
         else:
-            codes = stance.codes
-            named = tuple(name for name in people_in(codes) if any(p.name == name for p in roster.people))
-            needs = tuple(tallies_in(codes)), named, delay_end_in(codes) or 0
+            report = stance.report
+            named = tuple(name for name in report.people if any(p.name == name for p in roster.people))
+            needs = report.tallies, named, report.delay_ends_s * 1000
             act = _own_act(stance, *map(bool, needs))
             yield _Node(
                 entry.name, index, seat, act, stance.conditions, *needs, suspended, stance.wait_ends_ms
@@ -286,11 +280,11 @@ def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay:
     if stance.decision is Decision.APPROVE:
         return None
     if codes & {ASK_PEOPLE, ASK_DISTINCT} and not says_whom:
-        return "unknown"  # its codes do not say whom it asks
-    if codes & {NEEDS_OWNER, ASK, ASK_NUMBER}:
+        return "unknown"  # it does not say whom it asks
+    if stance.report.needs_owner or codes & {ASK, ASK_NUMBER}:
         return "owner"
     if stance.decision is Decision.WAIT:
-        if CATCHING_UP in codes:
+        if stance.report.is_catching_up:
             return "answer"
         return None if has_delay else "unknown"
     return None if says_whom else "owner"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Literal
 from msgspec import Struct
 
 from cluster.protocol.messages.closing import Refused
+from cluster.protocol.messages.signing import MAX_TOLD_REFUSALS, MAX_TOLD_SECONDS, PayeeRefused
 from policy.profile.lock_words import HEIGHT_WARNING
 from policy.profile.values import carries_only_data
 from taproot import Spend, SpendOutput
@@ -122,43 +123,22 @@ class EarlierRefusal(Struct, frozen=True):
     is_running: bool = False
 
 
-class PayeeRefused(Struct, frozen=True):
-    """An earlier refusal of `sats` to the payee of a request's `output`, and of `more` of its other payees.
-
-    `party` is the start of the identity key of an approver, or of a node whose owner refused.
-    """
-
-    output: int
-    more: int
-    at_s: int
-    sats: int
-    party: bytes
-
-    @classmethod
-    def among(cls, spend: Spend, refused: Payments, party: bytes, at_ms: int) -> PayeeRefused | None:
-        """Describe the refusal of the payments `refused`, or return None if `spend` pays none of their payees."""
-        amounts = dict(refused)
-        same = [output for output in paid_outputs(spend) if output.payee in amounts]
-        if not same:
-            return None
-        more = len({output.payee for output in same}) - 1
-        return cls(same[0].index, more, at_ms // 1000, amounts[same[0].payee], party[:8])
+def refusal_among(spend: Spend, refused: Payments, party: bytes, at_ms: int) -> PayeeRefused | None:
+    """Describe the refusal of the payments `refused`, or return None if `spend` pays none of their payees."""
+    amounts = dict(refused)
+    same = [output for output in paid_outputs(spend) if output.payee in amounts]
+    if not same:
+        return None
+    more = len({output.payee for output in same}) - 1
+    at_s = min(at_ms // 1000, MAX_TOLD_SECONDS)
+    return PayeeRefused(same[0].index, more, at_s, amounts[same[0].payee], party[:8])
 
 
-class PayeeRemoved(Struct, frozen=True):
-    """The removal of the payee of a request's `output`, and of `more` of its other payees, from the policies."""
-
-    output: int
-    more: int
-    at_s: int
-    party: bytes
-
-
-def most_telling(refusals: Iterable[PayeeRefused], count: int) -> list[PayeeRefused]:
+def most_telling(refusals: Iterable[PayeeRefused]) -> list[PayeeRefused]:
     """Return the newest refusals. Each party's newest comes first, so that nobody's many can hide another's one."""
     newest = sorted(refusals, key=lambda refusal: -refusal.at_s)
     firsts = {refusal.party: refusal for refusal in reversed(newest)}
-    return sorted(newest, key=lambda refusal: refusal is not firsts[refusal.party])[:count]
+    return sorted(newest, key=lambda refusal: refusal is not firsts[refusal.party])[:MAX_TOLD_REFUSALS]
 
 
 def labelled(kind: str, text: str) -> str:

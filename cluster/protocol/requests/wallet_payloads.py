@@ -174,6 +174,7 @@ class VerdictShown(Payload, frozen=True):
     decision: Literal["approve", "ask", "wait", "refuse"] | None
     codes: Annotated[tuple[Code, ...], Meta(max_length=MAX_CODES)]
     approver: bool = False
+    wait_left_s: Seconds | None = None
 
 
 VerdictsShown = Annotated[tuple[VerdictShown, ...], Meta(max_length=2 * MAX_NODES)]

@@ -13,6 +13,7 @@ from msgspec import Struct
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.kinds import NO_ID, Decision
+from cluster.protocol.messages.signing import NO_REPORT, Report, SignerWait
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
@@ -66,7 +67,8 @@ class Judgement(Struct, frozen=True):
         role_wait: the wait after which fewer roles must sign (`quorum.or_after`), if the policy has one.
         owner_within_ms: how long an approval by the owner counts, if the policy limits that.
         owner_ends_ms: the wall time at which the approval that the owner has given then stops counting.
-        reports: further codes of the verdict, which only screens read (`report_codes`).
+        is_rescue: the policy defines the approved spend as a rescue.
+        report: what screens are shown.
         used_up: the budget because of which the policy demands more than it otherwise would.
     """
 
@@ -89,7 +91,8 @@ class Judgement(Struct, frozen=True):
     chain: ChainFacts | None = None
     role_wait: RoleWait | None = None
     asked: bool = False
-    reports: tuple[str, ...] = ()
+    is_rescue: bool = False
+    report: Report = NO_REPORT
     used_up: UsedUp | None = None
     owner_within_ms: int | None = None
     owner_ends_ms: int | None = None
@@ -114,6 +117,13 @@ class Judgement(Struct, frozen=True):
         """True if this is an approval that no longer waits for any role. A lost connection does not undo that."""
         wait = self.role_wait
         return self.approves and (wait is None or not set(wait.roles).issubset(self.conditions.roles))
+
+    @property
+    def signer_wait(self) -> SignerWait | None:
+        """The wait for other nodes, as a verdict reports it."""
+        if (wait := self.role_wait) is None:
+            return None
+        return SignerWait(wait.age_ms // 1000, wait.delay_ms // 1000, wait.is_reported)
 
     def same_as(self, other: Judgement) -> bool:
         """Return True if both judgements have the same decision, codes and policy."""
@@ -167,7 +177,7 @@ class PeerReplies(Struct, frozen=True):
     """
 
     are_known: bool = False
-    waits: tuple[RoleWait, ...] = ()
+    waits: tuple[SignerWait, ...] = ()
     refused: frozenset[str] = frozenset()
     refused_before: frozenset[str] = frozenset()
 

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from cluster.protocol.messages.kinds import MAX_CODES, Decision
-from cluster.protocol.requests.report_codes import AS_RESCUE, lasts_code, need_codes, output_code
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.signing import (
+    MAX_TOLD_COUNT,
+    MAX_TOLD_OUTPUTS,
+    MAX_TOLD_PEOPLE,
+    NO_REPORT,
+    Report,
+    RoleCount,
+)
 from cluster.signer.judge.judgement import (
     Judgement,
 )
@@ -35,7 +41,6 @@ def judgement_of(
 ) -> Judgement:
     """Return the node's judgement. `lag_ms` is how far the time that the policy read is behind the wall clock."""
     booking = result.booking
-    rescue = (AS_RESCUE,) if result.outcome is Outcome.APPROVE and is_rescue(profile, facts.spend) else ()
     return Judgement(
         Decision(int(result.outcome)),
         result.codes,
@@ -58,7 +63,8 @@ def judgement_of(
         role_wait=result.role_wait,
         owner_within_ms=result.owner_within_ms,
         owner_ends_ms=_owner_ends_ms(result, facts, lag_ms),
-        reports=(*rescue, *_needs(result, lag_ms), *_lasts(result), *_forbidden(profile, facts, result)),
+        is_rescue=result.outcome is Outcome.APPROVE and is_rescue(profile, facts.spend),
+        report=_report(result, profile, facts, lag_ms),
         used_up=used_up(profile, facts)
         if _demands_more(result, facts) and facts.spend.proof is None
         else None,
@@ -71,16 +77,25 @@ def _demands_more(result: PolicyJudgement, facts: Facts) -> bool:
     return result.outcome is not Outcome.REFUSE and (asks or bool(result.conditions.roles))
 
 
-def _needs(result: PolicyJudgement, lag_ms: int) -> Iterable[str]:
-    """Return the codes that say who must still act. A node that waits for its oracles asks nobody yet."""
-    if result.outcome not in (Outcome.ASK, Outcome.WAIT) or awaits_chain(result.codes):
-        return ()
-    return need_codes(result, None if result.wait_until_ms is None else result.wait_until_ms + lag_ms)
-
-
-def _lasts(result: PolicyJudgement) -> Iterator[str]:
-    if result.people_within_ms and result.outcome is not Outcome.REFUSE and not awaits_chain(result.codes):
-        yield lasts_code(result.people_within_ms)
+def _report(result: PolicyJudgement, profile: Profile, facts: Facts, lag_ms: int) -> Report:
+    """Return who must still act, and until when. A node that waits for its oracles asks nobody yet."""
+    if result.outcome is Outcome.REFUSE:
+        return Report(forbidden=_forbidden(profile, facts, result))
+    if awaits_chain(result.codes):
+        return NO_REPORT
+    lasts_s = (result.people_within_ms or 0) // 1000
+    if result.outcome is Outcome.APPROVE:
+        return Report(approval_lasts_s=lasts_s)
+    tallies = result.tallies[:MAX_TOLD_PEOPLE]
+    ends_ms = 0 if result.wait_until_ms is None else result.wait_until_ms + lag_ms
+    return Report(
+        tallies=tuple(RoleCount(it.role, it.have, min(it.need, MAX_TOLD_COUNT)) for it in tallies),
+        people=result.awaited_people[:MAX_TOLD_PEOPLE],
+        needs_owner=result.asks_owner and result.outcome is Outcome.WAIT,
+        is_catching_up=any(reason.awaits_catch_up for reason in result.reasons),
+        delay_ends_s=-(-ends_ms // 60_000) * 60,
+        approval_lasts_s=lasts_s,
+    )
 
 
 def _owner_ends_ms(result: PolicyJudgement, facts: Facts, lag_ms: int) -> int | None:
@@ -90,13 +105,13 @@ def _owner_ends_ms(result: PolicyJudgement, facts: Facts, lag_ms: int) -> int | 
     return reply.at_ms + result.owner_within_ms + lag_ms
 
 
-def _forbidden(profile: Profile, facts: Facts, result: PolicyJudgement) -> Iterator[str]:
-    """Yield a code for the first outputs of a refused batch whose payees are refused at any amount."""
-    is_batch = len(facts.spend.outputs_to_others) > 1
-    if is_batch and result.outcome is Outcome.REFUSE and not result.freezes and not facts.frozen:
-        from policy.judging.forbidden import forbidden_outputs  # imported late: few requests get here
+def _forbidden(profile: Profile, facts: Facts, result: PolicyJudgement) -> tuple[int, ...]:
+    """Return the first outputs of a refused batch whose payees are refused at any amount."""
+    if len(facts.spend.outputs_to_others) < 2 or result.freezes or facts.frozen:
+        return ()
+    from policy.judging.forbidden import forbidden_outputs  # imported late: few requests get here
 
-        yield from map(output_code, islice(forbidden_outputs(profile, facts), MAX_CODES // 2))
+    return tuple(islice(forbidden_outputs(profile, facts), MAX_TOLD_OUTPUTS))
 
 
 def _telling(result: PolicyJudgement, profile: Profile, facts: Facts) -> list[Reason]:

@@ -37,7 +37,6 @@ from cluster.protocol.messages.kinds import (
     Verdict,
 )
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 from cluster.protocol.requests.subject import Signed, Subject, describe
 from cluster.protocol.wallets.scheme import Signer
@@ -218,9 +217,9 @@ def test_a_random_mutation_is_refused_or_keeps_the_policy(version: int, inputs: 
             else:
                 assert answer.decision is Decision.REFUSE
                 assert answer.codes
-                assert all(
-                    code in REFUSALS or code.startswith("policy-") for code in reason_codes(answer.codes)
-                ), answer.codes
+                assert all(code in REFUSALS or code.startswith("policy-") for code in answer.codes), (
+                    answer.codes
+                )
                 seen["by the policy" if answer.codes[0].startswith("policy-") else "unread"] += 1
     assert min(seen["signed"], seen["by the policy"], seen["unread"]) > 0, seen
     assert _peak_bytes() - before < 256 << 20

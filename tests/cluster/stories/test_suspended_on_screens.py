@@ -8,7 +8,6 @@ from worlds.started import RESCUE
 
 from assent._client.signing.events import SignersAwaited
 from cluster.admin.policies import changes_shown
-from cluster.protocol.requests.report_codes import reason_codes, suspended_codes, suspended_in
 from cluster.protocol.requests.still_needed import Act
 from taproot import Network, address_to_script
 
@@ -125,10 +124,3 @@ def test_a_change_of_members_asks_no_suspended_node_and_counts_no_suspended_trea
     assert change.approved == ("home",)
     assert {act.who for act in change.end.acts} == {"branch", "office"}
     assert "audit" not in " ".join(change.waits_for)
-
-
-def test_the_codes_that_name_suspended_parties_are_no_reasons_and_fit_a_verdict():
-    keys = [bytes([index]) * 32 for index in range(40)]
-    codes = suspended_codes(keys)
-    assert (len(codes), max(map(len, codes)), reason_codes(codes)) == (3, 58, ())
-    assert suspended_in([*codes, "suspended-0", "suspended-"]) == tuple(key[:4] for key in keys[:18])

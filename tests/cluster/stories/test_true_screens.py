@@ -15,10 +15,13 @@ from worlds.members import DAY_MS, HOUR_MS
 
 from assent._client.signing.events import NumberNeeded
 from assent._client.signing.verdict_words import wait_left
-from cluster.protocol.messages.kinds import NO_ID
+from assent._client.signing.verdicts import node_verdict
+from cluster.devices.client_views import NodeView
+from cluster.protocol.messages.kinds import NO_ID, Decision
+from cluster.protocol.messages.signing import Remaining, Report, SignerWait, Verdict
 from cluster.signer.judge.judgement import Judgement
 from cluster.signer.judge.policy_judge import PolicyJudge
-from cluster.signer.node.deciding.verdicts import Verdicts, _remaining
+from cluster.signer.node.deciding.verdicts import _remaining
 from policy.quorum import RoleWait
 
 SET_UPS = ("tiers", "solo", "couple", "company")
@@ -276,8 +279,14 @@ def test_the_end_of_a_wait_allows_for_the_date_which_the_approval_confirms():
 
 
 def test_a_verdict_in_words_has_the_wait_that_the_approval_will_leave():
-    assert " in about 3 minutes," in wait_left(["waited-420s-of-600s"])
-    assert " in about 9 minutes," in wait_left(["waited-420s-of-600s", "once-approved-2-1-0-0-540s"])
+    def in_words(report):
+        verdict = Verdict(Decision.ASK, (), NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), 0, SignerWait(420, 600))
+        return wait_left(
+            node_verdict("home", NodeView("online", replace(verdict, report=report))).wait_left_s
+        )
+
+    assert " in about 3 minutes," in in_words(Report())
+    assert " in about 9 minutes," in in_words(Report(remaining=Remaining(2, (0,), False, False, 540)))
 
 
 @pytest.mark.parametrize(("age_s", "wait_left_s"), [(3_000, 1_080), (3_600, 0)])
@@ -308,7 +317,7 @@ def test_a_screen_that_names_a_suspended_treasurer_is_found(is_planted, monkeypa
     story = Story("company", 1)
     story.world.suspend_everywhere("theo")
     if is_planted:
-        monkeypatch.setattr(Verdicts, "suspended_codes", lambda verdicts: [])
+        monkeypatch.setattr("cluster.signer.node.deciding.verdicts.MAX_TOLD_SUSPENDED", 0)
         with pytest.raises(Untrue, match="suffice"):
             story.follow_payment((140_000, UNLISTED))
     else:

@@ -19,7 +19,7 @@ from assent._client.signing import signing
 from assent._client.signing.closing import close_requests
 from assent._client.signing.errors import SENDER_REFUSED
 from assent._client.signing.events import RemedyKnown
-from assent._client.signing.verdicts import NodeVerdict, Verdicts, has_judged, last_answers
+from assent._client.signing.verdicts import NodeVerdict, Verdicts, has_judged, last_answers, node_verdict
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event
 from cluster.devices.asked import ClientRequest, stored_request
@@ -28,7 +28,6 @@ from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.report_codes import delay_end_in, wait_in
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import HOURS
 
@@ -90,7 +89,9 @@ class CommandSigner:
                     offline=attempt.record.offline,
                     until=lambda view, verdicts: self._has_waited_enough(payment, attempt, view, verdicts),
                     advise=lambda verdicts: self._advice(payment, verdicts),
-                    is_too_short=lambda view: needs_a_week(payment, attempt, _asking_codes(view)),
+                    is_too_short=lambda view: needs_a_week(
+                        payment, attempt, [node_verdict("", node) for node in view.nodes.values()]
+                    ),
                     resume="",
                     await_store=lambda: self._await_store(payment, attempt),
                 )
@@ -181,19 +182,15 @@ def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
     return is_short or verdicts.signers_awaited() is not None
 
 
-def _asking_codes(view: SigningView) -> list[str]:
-    verdicts = (node.verdict for node in view.nodes.values() if node.verdict is not None)
-    holding = (verdict for verdict in verdicts if verdict.decision in (Decision.ASK, Decision.WAIT))
-    return [code for verdict in holding for code in verdict.codes]
-
-
-def needs_a_week(payment: Payment, attempt: Attempt, codes: Collection[str]) -> bool:
-    """Return True if these codes report a delay or a wait for some signers, and the attempt has the usual deadline.
+def needs_a_week(payment: Payment, attempt: Attempt, verdicts: Sequence[NodeVerdict]) -> bool:
+    """Return True if verdicts report a delay or a wait for some signers, and the attempt has the usual deadline.
 
     An approval expires with its request, so people should be shown only the request that outlives the wait.
     """
+    holding = [verdict for verdict in verdicts if verdict.decision in ("ask", "wait")]
+    codes = [code for verdict in holding for code in verdict.codes]
     can_extend = _may_extend(payment, attempt, codes) and not (attempt.is_delayed or attempt.record.offline)
-    return can_extend and (wait_in(codes) is not None or delay_end_in(codes) is not None)
+    return can_extend and any(it.wait_left_s is not None or it.delay_ends_ms for it in holding)
 
 
 def _may_extend(payment: Payment, attempt: Attempt, codes: Collection[str]) -> bool:
@@ -224,7 +221,7 @@ def store_verdicts(
 ) -> None:
     """Store verdicts and replies for `assent payments`. A policy's delay extends the usual deadline."""
     is_delayed = any(
-        (answer.decision == "wait" and has_judged(answer.codes)) or wait_in(answer.codes) is not None
+        (answer.decision == "wait" and has_judged(answer.codes)) or answer.wait_left_s is not None
         for answer in answers
     )
     codes = [code for answer in answers if answer.decision == "wait" for code in answer.codes]

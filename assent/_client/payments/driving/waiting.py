@@ -33,7 +33,6 @@ from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
 from cluster.protocol.records.payments import PaymentKind, Role
-from cluster.protocol.requests.report_codes import reason_codes, wait_in
 from policy.judging.channel_tags import FROZEN
 
 __all__ = [
@@ -183,7 +182,7 @@ class Wait:
             self._reported.add(request_id)
             self.wallet.progress(RequestIdentified(request_id))
             for verdict in asking:
-                self.wallet.progress(ApprovalAwaited(verdict.node, reason_codes(verdict.codes), request_id))
+                self.wallet.progress(ApprovalAwaited(verdict.node, verdict.codes, request_id))
             self.wallet.progress(NumberNeeded(request_id, is_certain=False))
 
     def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
@@ -353,7 +352,7 @@ def _needs_people(wallet: SyncedWallet, attempt: Attempt) -> bool:
     if attempt.raw or not any(verdict.decision in ("ask", "wait") for verdict in attempt.verdicts):
         return False
     willing = sum(
-        verdict.reach == "online" and verdict.decision in ("approve", None) and wait_in(verdict.codes) is None
+        verdict.reach == "online" and verdict.decision in ("approve", None) and verdict.wait_left_s is None
         for verdict in attempt.verdicts
     )
     route = wallet.known.wallet.routes.get(attempt.record.leaf)

@@ -20,5 +20,5 @@ class OfflineJudge(PolicyJudge):
 
     def _age(self, replies: Replies, now: Now) -> AgeFacts:
         """Take the lowest age that the bundle reports, since this device has no clock. With no report it is zero."""
-        age_ms = min((wait.age_ms for wait in replies.peers.waits), default=0)
+        age_ms = min((wait.age_s * 1000 for wait in replies.peers.waits), default=0)
         return replace(super()._age(replies, now), age_ms=age_ms, is_reported=True)

@@ -13,7 +13,6 @@ from cluster.protocol.messages.offline import Bundle, Reserved
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.precedents import labelled
 from cluster.protocol.requests.proof_requests import carries_proof
-from cluster.protocol.requests.report_codes import refusals_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from policy.quorum import NO_DEMANDS
@@ -42,7 +41,7 @@ def refusal_warnings(
                 continue
             if is_owners_refusal(verdict):
                 refused[sender.name] = "this text" if asks_for_proof(messages) else "this payment"
-            parties = tuple(refusal.party for refusal in refusals_in(verdict.codes))
+            parties = tuple(refusal.party for refusal in verdict.report.refusals)
             for name in (node.name for node in roster.nodes if node.identity.startswith(parties)):
                 refused.setdefault(name, "an earlier payment to the same payee")
     return tuple(labelled("elsewhere", f"{what} was refused on {name}") for name, what in refused.items())

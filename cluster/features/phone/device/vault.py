@@ -94,7 +94,7 @@ class AskingJudge(PolicyJudge):
     def _age(self, replies: Replies, now: Now) -> AgeFacts:
         """Take the lowest age that a node has counted. With no such node online, go by the phone's date."""
         own_ms = 0 if replies.wait is None else max(0, now.wall_ms - replies.wait.wall_ms)
-        counted = (wait.age_ms for wait in replies.peers.waits if not wait.is_reported)
+        counted = (wait.age_s * 1000 for wait in replies.peers.waits if not wait.is_reported)
         return replace(super()._age(replies, now), age_ms=min(counted, default=own_ms), is_reported=True)
 
     def _is_rescue(self, subject: Subject) -> bool:

@@ -12,11 +12,11 @@ from collections.abc import Mapping
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, WrongParty, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
+from cluster.protocol.messages.signing import Report
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.bill_questions import FORGOTTEN, QUESTIONS_PER_DRY_RUN, asked_script
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.query_limit import QueryLimit
-from cluster.protocol.requests.report_codes import output_code, outputs_in, people_in, person_code
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -101,6 +101,5 @@ class DryRunHandler:
         judgement = held or self._judge.judge(subject, replies, turn.now)
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)
-        codes = (*judgement.codes, *map(output_code, sorted(outputs_in(judgement.reports))))
-        codes += tuple(map(person_code, people_in(judgement.reports)))
-        return DryRunReply(subject.client, judgement.decision, codes[:MAX_CODES], again)
+        report = Report(people=judgement.report.people, forbidden=judgement.report.forbidden)
+        return DryRunReply(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again, report)

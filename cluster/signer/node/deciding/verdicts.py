@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 from itertools import islice
 
+from msgspec.structs import replace
+
 from cluster.protocol.board.board import Board
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
@@ -21,6 +23,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
     Withdraw,
 )
+from cluster.protocol.messages.signing import MAX_TOLD_SUSPENDED, Remaining, Report
 from cluster.protocol.messages.tags import TAG_SIGNED, EarlierRequest
 from cluster.protocol.records.journal import (
     AnswerRecord,
@@ -35,14 +38,6 @@ from cluster.protocol.records.journal import (
 from cluster.protocol.requests.approvals import NONCE_LIFE_MS, NONCE_MARGIN_MS
 from cluster.protocol.requests.offers import NONCES_USED
 from cluster.protocol.requests.precedents import Precedent
-from cluster.protocol.requests.report_codes import (
-    Remaining,
-    people_in,
-    remaining_code,
-    suspended_codes,
-    tallies_in,
-    used_up_code,
-)
 from cluster.protocol.requests.subject import Subject, request_number
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Judgement, Replies
@@ -56,6 +51,7 @@ from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.signer.node.vault import Batch, Vault, nonces_of
 from cluster.signer.peers.heads import HeadHandler
+from policy.budget.used_up import UsedUp
 from policy.judging.tags import NODE_BEHIND, WAIT, awaits_chain
 
 RENEW_BEFORE_MS = 2 * 60_000
@@ -76,8 +72,8 @@ def _remaining(judgement: Judgement, later: Judgement) -> Remaining:
     left_s, later_s = (it.role_wait.left_ms // 1000 if it.role_wait else 0 for it in (judgement, later))
     return Remaining(
         later.conditions.need_nodes,
-        frozenset(index for index, role in enumerate(roles) if role in later.conditions.roles),
-        asks_people=bool(tallies_in(later.reports) or people_in(later.reports)),
+        tuple(index for index, role in enumerate(roles) if role in later.conditions.roles),
+        asks_people=later.report.asks_people,
         has_delay=later.decision is Decision.WAIT,
         wait_left_s=later_s if 0 < left_s < later_s else 0,  # confirming the date sets a wait back a little
     )
@@ -187,21 +183,24 @@ class Verdicts:
         judgement = ticket.judgement
         if not ticket.live or judgement.decision is Decision.REFUSE or awaits_chain(judgement.codes):
             return ticket.verdict(turn)
-        codes = [*self._tickets.precedents.codes(ticket.subject, turn.now.wall_ms), *self.suspended_codes()]
         is_dated = self.expects_date(turn.now)
-        used_up = judgement.used_up
-        if (is_dated or used_up) and (later := self.foreseen(ticket, turn.now, is_dated=is_dated)):
-            if (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
-                codes.append(remaining_code(remaining))
-            used_up = later.used_up
-        if used_up is not None:
-            codes.append(used_up_code(used_up))
-        return ticket.verdict(turn, tuple(codes))
+        later = self.foreseen(ticket, turn.now, is_dated=is_dated) if is_dated or judgement.used_up else None
+        report = self.report(judgement.report, (later or judgement).used_up)
+        if later and (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
+            report = replace(report, remaining=remaining)
+        report = self._tickets.precedents.with_warnings(report, ticket.subject, turn.now.wall_ms)
+        return ticket.verdict(turn, report)
 
-    def suspended_codes(self) -> list[str]:
-        """Return the verdict codes that name the nodes and approvers who are suspended here."""
+    def report(self, judged: Report, used_up: UsedUp | None) -> Report:
+        """Add a used-up budget, and the nodes and approvers who are suspended here, to a judgement's report."""
         keys, roster = self._judge.suspensions.keys, self._roster
-        return suspended_codes(sorted(key for key in keys if roster.node(key) or roster.person(key)))
+        suspended = sorted(key[:4] for key in keys if roster.node(key) or roster.person(key))
+        budget = used_up and (
+            used_up.is_restored,
+            -(-used_up.until_ms // 1000),
+            -(-used_up.after_date_ms // 1000),
+        )
+        return replace(judged, suspended=tuple(suspended[:MAX_TOLD_SUSPENDED]), used_up=budget)
 
     def foreseen(self, ticket: Ticket, now: Now, *, is_dated: bool) -> Judgement | None:
         """Return the judgement that the owner's approval would meet now, or None if none is asked for or it refuses.
@@ -384,7 +383,7 @@ class Verdicts:
             after = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
             is_same = after.same_as(before) and after.conditions == before.conditions
             asks_more = after.decision is Decision.ASK and after.used_up is not None
-            if asks_more and not (is_same and after.reports == before.reports):
+            if asks_more and not (is_same and after.report == before.report):
                 self.again(ticket, turn)
 
     def _check_timers(self, turn: Turn) -> list[int]:

@@ -6,9 +6,12 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
 from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.messages.signing import PayeeRefused, PayeeRemoved, Report
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
@@ -20,15 +23,12 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.precedents import (
     REPEAT_MS,
     EarlierRefusal,
-    PayeeRefused,
-    PayeeRemoved,
     Precedent,
     coins_in,
     most_telling,
     payees_of,
     payments_in,
 )
-from cluster.protocol.requests.report_codes import MAX_REFUSALS_TOLD, refusal_code, removal_code, repeat_code
 from cluster.protocol.requests.request_store import Trace
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.wallets.wallet import Wallet
@@ -162,13 +162,15 @@ class Precedents:
             if earlier.repeated_by(subject.spend) and not self._has_failed(entry):
                 yield earlier
 
-    def codes(self, subject: Subject, wall_ms: int) -> tuple[str, ...]:
-        """Return the verdict codes that warn other devices' owners of a repeat, and of refused or removed payees."""
+    def with_warnings(self, report: Report, subject: Subject, wall_ms: int) -> Report:
+        """Add what warns other devices' owners of a repeat, and of refused or removed payees."""
         signed = (earlier for earlier in self.repeated(subject, wall_ms) if earlier.how == "signed")
-        refusals = most_telling(self.to_show(subject, wall_ms), MAX_REFUSALS_TOLD)
-        repeats = (repeat_code(one.request_id) for one in islice(signed, 1))
-        removals = [] if (removal := self.removed(subject)) is None else [removal_code(removal)]
-        return (*repeats, *removals, *map(refusal_code, refusals))
+        return replace(
+            report,
+            repeat_of=next((earlier.request_id[:4] for earlier in signed), None),
+            refusals=tuple(most_telling(self.to_show(subject, wall_ms))),
+            removal=self.removed(subject),
+        )
 
     def _alike(self, subject: Subject, since_ms: int) -> Iterator[_Paying]:
         for payment in dict.fromkeys(payments_in(subject.spend)):

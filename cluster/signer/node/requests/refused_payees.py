@@ -13,16 +13,17 @@ from msgspec import Struct
 
 from cluster.protocol.messages.closing import Refused
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.signing import PayeeRefused
 from cluster.protocol.records.precedents import RefusalRecord
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
     MAX_CHANGES,
     WARNS_MS,
     EarlierRefusal,
-    PayeeRefused,
     most_refusals,
     payees_of,
     payments_in,
+    refusal_among,
     refused_by,
 )
 from cluster.protocol.requests.subject import Subject
@@ -135,7 +136,7 @@ class RefusedPayees:
         """Yield the recent refusals of other requests that paid a payee of this one."""
         for record, _ in self._covering(frozenset(dict(payments_in(subject.spend)))):
             if record.request_id != subject.request_id and record.said_at_ms > wall_ms - WARNS_MS:
-                refusal = PayeeRefused.among(subject.spend, record.payments, record.party, record.said_at_ms)
+                refusal = refusal_among(subject.spend, record.payments, record.party, record.said_at_ms)
                 yield from () if refusal is None else (refusal,)
 
     def of_text(self, subject: Subject, wall_ms: int) -> list[RefusalRecord]:

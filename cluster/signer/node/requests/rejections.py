@@ -14,6 +14,7 @@ from cluster.protocol.board.rejections import payee_hash
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.board import Statement
 from cluster.protocol.messages.rejections import Rejected
+from cluster.protocol.messages.signing import PayeeRefused
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
@@ -21,8 +22,8 @@ from cluster.protocol.requests.precedents import (
     MAX_REFUSALS,
     WARNS_MS,
     EarlierRefusal,
-    PayeeRefused,
     payees_of,
+    refusal_among,
 )
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
@@ -122,7 +123,7 @@ class Rejections:
         for rejection, payees in self.recent(subject, wall_ms).items():
             amounts = dict(rejection.body.payments)
             refused = tuple((payee, amounts[payee_hash(payee)]) for payee in payees)
-            if refusal := PayeeRefused.among(subject.spend, refused, rejection.person, rejection.shown_ms):
+            if refusal := refusal_among(subject.spend, refused, rejection.person, rejection.shown_ms):
                 yield refusal
 
     def _covering(self, subject: Subject) -> dict[Rejection, set[bytes]]:

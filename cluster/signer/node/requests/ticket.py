@@ -30,13 +30,12 @@ from cluster.protocol.messages.kinds import (
     SignerPart,
     Verdict,
 )
-from cluster.protocol.messages.signing import MAX_TOLD_SET
+from cluster.protocol.messages.signing import MAX_TOLD_SET, Report
 from cluster.protocol.messages.tags import Tags
 from cluster.protocol.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.protocol.records.past import transfer_of
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.psbt_id import psbt_id
-from cluster.protocol.requests.report_codes import age_code
 from cluster.protocol.requests.request_store import MAY_BE_SIGNED, Trace, used_up
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.wallets.wallet import Wallet
@@ -147,17 +146,15 @@ class Ticket:
         never_expires = self.state is State.MAY_BE_SIGNED and self.subject.proof is None
         return until_ms if never_expires else min(until_ms, self.expires_at_ms)
 
-    def verdict(self, turn: Turn, warnings: tuple[str, ...] = ()) -> Verdict:
-        """Return the current judgement as a Verdict message. `warnings` are codes about earlier requests."""
+    def verdict(self, turn: Turn, report: Report | None = None) -> Verdict:
+        """Return the current judgement as a Verdict message. `report` replaces the judgement's own."""
         judgement = self.judgement
         if self.state is State.CLOSED:
             judgement = Judgement.refusal((self.closed,), judgement.policy_digest)
         demands = judgement.conditions
-        report: tuple[str, ...] = () if judgement.role_wait is None else (age_code(judgement.role_wait),)
-        report += (*judgement.reports[: MAX_CODES // 2], *warnings)
         return Verdict(
             decision=judgement.decision,
-            codes=(*judgement.codes[: MAX_CODES - len(report)], *report),
+            codes=judgement.codes[:MAX_CODES],
             spend_id=self.subject.spend_id,
             policy_digest=judgement.policy_digest,
             lineage=turn.lineage,
@@ -169,6 +166,9 @@ class Ticket:
             never_only=tuple(tuple(sorted(roles))[:MAX_TOLD_SET] for roles in demands.never_only),
             policies=tuple((role, tuple(sorted(digests))) for role, digests in demands.policies),
             expires_at_ms=self.verdict_ends_at(turn.now.wall_ms),
+            signer_wait=judgement.signer_wait,
+            is_rescue=judgement.is_rescue,
+            report=report or judgement.report,
         )
 
     def exhausted(self, coordinator: bytes, coordinators: int) -> bool:

@@ -24,7 +24,6 @@ from cluster.protocol.messages.kinds import NO_ID, Decision, Request
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import MAX_PATHS, read_witnesses, witnesses_of, write_claim
-from cluster.protocol.requests.report_codes import tallies_in
 from cluster.protocol.requests.subject import Signed, read_once
 from cluster.protocol.wallets.backup import backup_of
 from cluster.signer.judge.always_asking import AlwaysAskingJudge
@@ -138,7 +137,7 @@ def test_by_default_the_owner_and_the_approvers_of_a_policy_change_must_all_appr
     approve_proof(world, view, world.node_names)
     world.says("ann", request_id, True)
     assert not world.run(lambda: view.final is not None, ms=3_000)
-    (tally,) = tallies_in(world.node("node0").ticket(request_id).judgement.reports)
+    (tally,) = world.node("node0").ticket(request_id).judgement.report.tallies
     assert (tally.role, tally.have, tally.need) == ("treasurer", 1, 2)
     world.says("bob", request_id, True)
     assert world.run(lambda: view.final is not None)

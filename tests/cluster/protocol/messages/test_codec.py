@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import msgspec
 import pytest
+from msgspec import structs
 from worlds.damage import altered
 from worlds.world import TestIdentity, World
 
+from cluster.protocol.messages import signing
 from cluster.protocol.messages.codec import (
     SIGNATURE_DOMAIN,
     BadMessage,
@@ -19,6 +22,7 @@ from cluster.protocol.messages.codec import (
     header_of,
     open_inner,
     open_message,
+    stored_message,
     verify_signature,
 )
 from cluster.protocol.messages.kinds import (
@@ -53,11 +57,32 @@ from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsRep
 from cluster.protocol.messages.tags import MAX_EARLIER, MAX_TAGS, EarlierRequest, Tags
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter, CharterMember
+from policy.judging import tags as policy_tags
 from taproot import REFUSALS
 from tools import messages_doc
 
 ALICE, BOB = TestIdentity("alice"), TestIdentity("bob")
 CLUSTER = b"\x05" * 32
+
+POLICY_TAGS = re.findall(
+    r'"(policy-[a-z-]+)"', "".join(map(Path.read_text, Path(policy_tags.__file__).parent.glob("*.py")))
+)
+_TIME, _FEW = signing.MAX_TOLD_SECONDS, signing.MAX_TOLD_COUNT
+LARGEST_FACTS = {
+    "signer_wait": signing.SignerWait(_TIME, _TIME),
+    "report": signing.Report(
+        tallies=(signing.RoleCount("r" * 31, _FEW, _FEW),) * signing.MAX_TOLD_PEOPLE,
+        people=("p" * 31,) * signing.MAX_TOLD_PEOPLE,
+        delay_ends_s=_TIME,
+        approval_lasts_s=_TIME,
+        repeat_of=bytes(4),
+        refusals=(signing.PayeeRefused(_FEW, _FEW, _TIME, 10**16, bytes(8)),) * signing.MAX_TOLD_REFUSALS,
+        removal=signing.PayeeRemoved(_FEW, _FEW, _TIME, bytes(8)),
+        suspended=(bytes(4),) * signing.MAX_TOLD_SUSPENDED,
+        used_up=(True, _TIME, _TIME),
+        remaining=signing.Remaining(_FEW, tuple(range(16)), True, True, _TIME),
+    ),
+}
 
 
 def message_signer(cluster: bytes = CLUSTER, boot: bytes = b"boot" * 4) -> MessageSigner:
@@ -218,6 +243,10 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
             2**53,
         ),
     )
+    longest = tuple(
+        sorted(set(POLICY_TAGS), key=len)[-MAX_CODES:]
+    )  # only a judgement by the policy has a report
+    send(Kind.VERDICT, structs.replace(stored_message(verdict).body, codes=longest, **LARGEST_FACTS))
     # The coordinator refuses a request whose signing order would be larger.
     for inputs, signers in ((250, 40), (MAX_INPUTS, 8)):
         nonces = send(Kind.NONCES, Nonces((bytes(66),) * inputs, 2**53))

@@ -16,8 +16,8 @@ from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
 from cluster.admin.request_shown import request_shown
+from cluster.protocol.messages.signing import NO_REPORT, Report, RoleCount
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
-from cluster.protocol.requests.report_codes import reason_codes
 from cluster.signer.node.owner_commands import Answer
 
 ASKS = HEAD + "    then: ask\n"
@@ -162,11 +162,11 @@ def test_a_delay_is_shown_with_its_end_and_the_people_whom_it_does_not_replace()
     assert world.run(lambda: view.final is not None, ms=100_000)
 
 
-def test_without_the_codes_it_says_unknown():
+def test_without_the_reports_it_says_unknown():
     world = mixed(TWO, TWO, TWO)
     view = requested(world)
     for node in view.nodes.values():
-        node.verdict = replace(node.verdict, codes=reason_codes(node.verdict.codes))
+        node.verdict = replace(node.verdict, report=NO_REPORT)
     stances = {world.roster.name_of(key): Stance.of(node.verdict) for key, node in view.nodes.items()}
     assert fewest_acts(view.subject, world.roster, stances, []).text.startswith("it is unknown what 2 of")
     verdicts = Verdicts(world.roster)
@@ -178,9 +178,7 @@ def test_a_node_that_lies_about_people_cannot_lengthen_the_advice():
     world = mixed(TWO, TWO, TWO)
     view = requested(world)
     liar = view.nodes[world.seats["node0"].identity.public]
-    liar.verdict = replace(
-        liar.verdict, codes=("policy-ask-people", "people-0-of-99-x", "needs-person-mallory")
-    )
+    liar.verdict = replace(liar.verdict, report=Report((RoleCount("x", 0, 99),), ("mallory",)))
     assert at_client(world, view).text == "0 of 2 treasurers; 2 of ann, bob and tom must approve"
 
 
@@ -188,7 +186,9 @@ def test_a_needed_node_that_lies_cannot_name_strangers_as_approvers():
     world = mixed(TWO, TWO)
     view = requested(world)
     liar = view.nodes[world.seats["node0"].identity.public]
-    liar.verdict = replace(liar.verdict, codes=(*liar.verdict.codes, "needs-person-support-at-evil-example"))
+    liar.verdict = replace(
+        liar.verdict, report=replace(liar.verdict.report, people=("support-at-evil-example",))
+    )
     assert at_client(world, view).text == "0 of 2 treasurers; 2 of ann, bob and tom must approve"
 
 

@@ -7,9 +7,9 @@ from worlds.office import Office, at
 from worlds.policed import FRIENDS
 
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.signing import RoleCount
 from cluster.protocol.records.shadows import ShadowDifference
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.report_codes import delay_end_in
 from cluster.signer.judge.shadow import SetShadow
 
 ASKS = "{ask: {people: {treasurer: 1}}}"
@@ -28,7 +28,10 @@ def test_an_enterprise_payment_waits_over_the_weekend_and_its_delay_runs_in_work
         office.restart(name)
     assert not office.is_signed_by("sun 12:05")
     office.reply("ann", "ben")
-    assert (office.verdict.decision, delay_end_in(office.verdict.codes)) == (Decision.WAIT, at("mon 9:00"))
+    assert (office.verdict.decision, office.verdict.report.delay_ends_s * 1000) == (
+        Decision.WAIT,
+        at("mon 9:00"),
+    )
     assert not office.is_signed_by("mon 6:59", "mon 7:00", "mon 8:59")
     assert office.is_signed_by("mon 9:01")
 
@@ -37,7 +40,7 @@ def test_approvals_that_lapse_over_the_weekend_are_given_again():
     office = Office().pays("fri 18:00")
     office.reply("ann", "ben")
     assert not office.is_signed_by("fri 20:01", "mon 7:00", "mon 9:01")
-    assert "people-0-of-2-treasurer" in office.verdict.codes
+    assert office.verdict.report.tallies == (RoleCount("treasurer", 0, 2),)
     office.reply("ann", "ben")
     assert office.is_signed_by()
 
@@ -93,7 +96,7 @@ def test_the_night_neither_shortens_a_wait_nor_extends_an_expiry(then):
 
 def test_nodes_that_were_off_at_night_count_the_delay_from_the_morning_too():
     office = Office().pays("wed 18:58")
-    assert delay_end_in(office.verdict.codes) == at("thu 9:00")
+    assert office.verdict.report.delay_ends_s * 1000 == at("thu 9:00")
     office.reply("ann", "ben")
     for name in office.node_names:
         office.stop(name)

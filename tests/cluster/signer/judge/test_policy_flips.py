@@ -19,7 +19,6 @@ from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import Decision, Kind, Request, Verdict
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer
@@ -227,7 +226,7 @@ def test_each_condition_changes_the_verdict(key: str, handler: Judging) -> None:
     for place in sorted(CONDITIONS[key].places):
         assert handler.ask(tier(key, mild, handler.world, place)).verdict.decision is Decision.APPROVE
         refused = handler.ask(tier(key, strict, handler.world, place)).verdict
-        assert (refused.decision, reason_codes(refused.codes)) == (Decision.REFUSE, (CONDITIONS[key].tag,))
+        assert (refused.decision, refused.codes) == (Decision.REFUSE, (CONDITIONS[key].tag,))
 
 
 @pytest.mark.parametrize("key", NO_LEAF)

@@ -5,7 +5,6 @@ from worlds.company import DAY_MS
 from worlds.refusing import OTHER, READY, Office
 from worlds.spends import STRANGER
 
-from cluster.protocol.requests.report_codes import reason_codes, repeat_in
 from cluster.signer.node.owner_commands import Answer
 
 
@@ -14,7 +13,8 @@ def short(view):
 
 
 def reported(view):
-    return {repeat_in(node.verdict.codes) for node in view.nodes.values() if node.verdict} - {""}
+    repeats = (node.verdict.report.repeat_of for node in view.nodes.values() if node.verdict)
+    return {request_id.hex() for request_id in repeats if request_id}
 
 
 @pytest.mark.parametrize("archives", [False, True])
@@ -31,9 +31,7 @@ def test_one_bill_under_two_keys_warns_those_who_approved_it_and_those_who_did_n
         assert line.startswith("REPEAT: ")
         assert f"in request {short(first)}" in line
         assert ("you approved 40_000sat" in line) is (name == "ann")
-    assert all(
-        code.startswith("policy-") for n in second.nodes.values() for code in reason_codes(n.verdict.codes)
-    )
+    assert all(code.startswith("policy-") for n in second.nodes.values() for code in n.verdict.codes)
     assert office.approve(second, "ann", "bob"), "rent repeats"
 
 

@@ -11,9 +11,10 @@ from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorl
 from cluster.admin.member_verbs import members_at
 from cluster.admin.policies import own_change
 from cluster.coordinator.awaited import awaited
+from cluster.protocol.board.payee_words import CATCHING_UP
 from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.messages.signing import Report
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.peers.catch_up import PATIENCE_MS
 
 LOOSER = COMPANY.replace("sent_up_to: 0.5btc", "sent_up_to: 2btc").partition("\ntests:")[0] + "\n"
@@ -385,10 +386,10 @@ def test_the_report_of_catching_up_does_not_depend_on_the_wording(policy, module
     view = world.request(wallet, payment(wallet), life_ms=DAY_MS)
     world.settle(11_000)
     ticket = world.node("node0").ticket(view.subject.request_id)
-    assert CATCHING_UP not in ticket.judgement.reports
+    assert not ticket.judgement.report.is_catching_up
     never_confirm(world)
     world.wait(2 * HOUR_MS)
-    assert CATCHING_UP in ticket.judgement.reports
+    assert ticket.judgement.report.is_catching_up
 
 
 @pytest.mark.parametrize("is_cancelled", [True, False])
@@ -405,7 +406,7 @@ def test_a_delay_does_not_end_at_a_node_that_lacks_a_cancellation(is_cancelled):
         world.settle()
     world.wait(HOUR_MS)
     judgement = world.node("node0").ticket(request_id).judgement
-    assert (judgement.decision, judgement.reports) == (Decision.WAIT, (CATCHING_UP,))
+    assert (judgement.decision, judgement.report) == (Decision.WAIT, Report(is_catching_up=True))
     drop(world, lambda envelope: is_cancelled and envelope.kind is Kind.BOARD)
     world.settle(25_000)
     assert (view.final is None) == is_cancelled

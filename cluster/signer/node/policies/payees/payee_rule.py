@@ -17,6 +17,7 @@ from cluster.protocol.board.payee_words import (
     ASKS_NOW,
     AT_ONCE,
     AWAITS_POLICY,
+    CATCHING_UP,
     CUT_OFF,
     LAST_APPROVAL,
     ON_CONSENT,
@@ -49,7 +50,6 @@ from cluster.protocol.requests.payee_proposals import (
     needs_owner,
 )
 from cluster.protocol.requests.policy_changes import rule_of
-from cluster.protocol.requests.report_codes import CATCHING_UP
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.carried_permits import outlasts
 from cluster.signer.node.policies.payees.payee_amounts import AmountEdit, AmountEdits

@@ -34,6 +34,7 @@ from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import MAX_WORDS, PayeeName, PayeeReport, PayeeState
+from cluster.protocol.messages.signing import MAX_TOLD_SECONDS, PayeeRemoved
 from cluster.protocol.records.journal import PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.payees import LIFE_MS, PayeeTimed
@@ -41,7 +42,7 @@ from cluster.protocol.requests.amount_changes import amount_changes
 from cluster.protocol.requests.consenters import may_send
 from cluster.protocol.requests.payee_proposals import MAX_OPEN, NO_PROPOSER, Action, rule_in
 from cluster.protocol.requests.policy_changes import rule_of
-from cluster.protocol.requests.precedents import PayeeRemoved, paid_outputs
+from cluster.protocol.requests.precedents import paid_outputs
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.profiles import texts_of
 from cluster.signer.node.policies.payees.payee_rule import TAKEN, PayeeRule
@@ -120,7 +121,9 @@ class PayeeHandler(PayeeRule):
         if not hits:
             return None
         (first, removal), more = hits[0], len({output.payee for output, _ in hits}) - 1
-        return PayeeRemoved(first.index, more, removal.made_at_ms // 1000, removal.proposer[:8])
+        return PayeeRemoved(
+            first.index, more, min(removal.made_at_ms // 1000, MAX_TOLD_SECONDS), removal.proposer[:8]
+        )
 
     def is_asked(self, dossier: Dossier, wall_ms: int) -> bool:
         """Return True if this node or another waits for the consent of this node's owner."""

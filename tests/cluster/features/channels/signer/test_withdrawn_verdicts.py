@@ -16,7 +16,6 @@ from cluster.features.channels.protocol.payment_orders import AskLapsed
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Kind, PersonRelay
 from cluster.protocol.messages.tags import TAG_WITHDRAWN, TOKEN_REVOKED, Tags
 from cluster.protocol.requests.precedents import payees_of
-from cluster.protocol.requests.report_codes import people_in, repeat_in
 from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Suspend, Thaw
 from cluster.signer.node.signing.orders import SIGNER_DOUBTED
 from lightning.log.steps import End, Pay
@@ -140,12 +139,12 @@ def test_a_rejection_covers_the_next_invoice_of_the_same_node(company, is_booked
     says(company, "bob", rejected, yes=False)
     archive(company)
     says(company, "ann", later, yes=True)
-    assert people_in(company.approval(later, 0)[Kind.VERDICT].body.codes) == ["bob"]
+    assert company.approval(later, 0)[Kind.VERDICT].body.report.people == ("bob",)
     assert company.tags(later, [0]) != {None}
     says(company, "bob", later, yes=True)
     assert company.tags(later, [0]) == {None}
     repeat = company.order(invoice=company.invoice(101_000, key))
-    assert repeat_in(company.approval(repeat, 0)[Kind.VERDICT].body.codes) == later.payment.id.hex()[:8]
+    assert company.approval(repeat, 0)[Kind.VERDICT].body.report.repeat_of == later.payment.id[:4]
 
 
 def test_a_verdict_on_a_new_channel_is_not_repeated_in_a_freeze_or_for_a_suspended_client():
