@@ -27,6 +27,7 @@ from cluster.admin.status_replies import FrozenEverywhere, Hold, Receipt
 from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_role
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme
+from policy.profile.wording import remaining
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["freeze", "thaw"]
@@ -187,7 +188,7 @@ def _print_result(output: Output, first: FreezeState, action: str, names: Sequen
 def _print_holds(output: Output, wallet: str, holds: Sequence[Hold]) -> None:
     for freeze in holds:
         output.talk(
-            f"  {freeze.who} also froze {wallet}: {_hours(freeze.left_ms)} left, which nobody can shorten",
+            f"  {freeze.who} also froze {wallet}: {remaining(freeze.left_ms)} left, which nobody can shorten",
             Level.WARNING,
         )
 
@@ -198,7 +199,7 @@ def _print_still_frozen(output: Output, state: FreezeState) -> None:
     left_ms = {node: receipt.left_ms - spread.age_ms for node, receipt in spread.taken.items()}
     if nodes := [node for node, ms in left_ms.items() if ms > 0]:
         output.talk(
-            f"  {state.wallet} stays frozen at {', '.join(nodes)} for about {_hours(max(left_ms.values()))}, "
+            f"  {state.wallet} stays frozen at {', '.join(nodes)} for {remaining(max(left_ms.values()))}, "
             "which nobody can shorten",
             Level.WARNING,
         )
@@ -206,14 +207,8 @@ def _print_still_frozen(output: Output, state: FreezeState) -> None:
 
 def _print_receipts(output: Output, receipts: Mapping[str, Receipt], unanswered: Sequence[str]) -> None:
     for node, receipt in receipts.items():
-        state = f"frozen, {_hours(receipt.left_ms)} left" if receipt.left_ms else "NOT FROZEN"
+        state = f"frozen, {remaining(receipt.left_ms)} left" if receipt.left_ms else "NOT FROZEN"
         reason = "" if receipt.code == "frozen" else f" ({receipt.code})"
         output.talk(f"  {node}: {state}{reason}", Level.INFO if receipt.left_ms else Level.WARNING)
     for node in unanswered:
         output.talk(f"  {node}: no answer; it may not be frozen", Level.WARNING)
-
-
-def _hours(duration_ms: int) -> str:
-    """Round to the nearest minute, since a node that gets a freeze twice reports a moment less the second time."""
-    hours, minutes = divmod(round(duration_ms / 60_000), 60)
-    return f"{hours}h{minutes:02}min"

@@ -40,11 +40,10 @@ export function length(ms) {
   return hours ? both(t("time.hours", { count: hours }), "time.minutes", minutes % 60) : t("time.minutes", { count: minutes });
 }
 
-// The time until `ms`, without minutes if it is hours away.
-export function until(ms) {
-  const left = ms - Date.now();
-  return length(left > 3 * 3_600_000 ? Math.round(left / 3_600_000) * 3_600_000 : left);
-}
+// A time that is left, without minutes if it is hours. The terminal rounds alike (`remaining` in policy/profile/wording.py).
+export const remaining = (ms) => length(ms > 3 * 3_600_000 ? Math.round(ms / 3_600_000) * 3_600_000 : ms);
+
+export const until = (ms) => remaining(ms - Date.now());
 
 // An age in its largest unit only.
 export function ago(ms) {

@@ -50,22 +50,28 @@ def duration(milliseconds: int) -> str:
 
 
 def remaining(milliseconds: int) -> str:
-    """Format a waiting time, rounded up, such as "about 3 hours"."""
-    return _about(milliseconds, next((size for size in (_DAY, _HOUR) if milliseconds > size), _MINUTE))
+    """Format a waiting time, such as "about 2 days 3 hours". The page rounds alike (`phone/page/words.mjs`)."""
+    return _about(_rounded(milliseconds))
 
 
 def remaining_of(left_ms: int, whole_ms: int) -> str:
-    """Format what is left of a delay, in the largest unit in which it does not round up to more than the whole."""
-    sizes = (size for size in (_DAY, _HOUR, _MINUTE) if size < left_ms <= whole_ms // size * size)
-    return _about(left_ms, next(sizes, _SECOND))
+    """Format what is left of a delay, without rounding it up to more than the whole."""
+    return _about(min(_rounded(left_ms), max(left_ms, whole_ms)))
 
 
-def _about(milliseconds: int, size: int) -> str:
-    count, unit = (
-        -(-milliseconds // size),
-        {_DAY: "day", _HOUR: "hour", _MINUTE: "minute"}.get(size, "second"),
-    )
-    return f"about {count} {unit}{'' if count == 1 else 's'}"
+def _rounded(milliseconds: int) -> int:
+    if milliseconds > 3 * _HOUR:
+        return (milliseconds + _HOUR // 2) // _HOUR * _HOUR
+    return -(-milliseconds // _MINUTE) * _MINUTE
+
+
+def _about(milliseconds: int) -> str:
+    days, rest_ms = divmod(milliseconds, _DAY) if milliseconds >= 2 * _DAY else (0, milliseconds)
+    hours, rest_ms = divmod(rest_ms, _HOUR)
+    minutes, rest_ms = divmod(rest_ms, _MINUTE)
+    counts = {"day": days, "hour": hours, "minute": minutes, "second": rest_ms // _SECOND}
+    parts = [f"{count} {unit}{'' if count == 1 else 's'}" for unit, count in counts.items() if count]
+    return f"about {' '.join(parts[:2]) or '0 minutes'}"
 
 
 def elapsed(milliseconds: int) -> str:

@@ -126,7 +126,7 @@ def drilled(cluster: LocalCluster, backup_file: Path) -> None:
 def person_freezes(cluster: LocalCluster, tmp_path: Path, psbt: bytes) -> None:
     done = cluster.run("eva", "freeze", "--for", "2d", passphrase=True)
     assert done.code == 0, done
-    assert "home: frozen, 48h00min left" in done.talk
+    assert "home: frozen, about 2 days left" in done.talk
     assert "eva froze it" in frozen(cluster, "phone")
     file = tmp_path / "wages.psbt"
     file.write_bytes(psbt)
@@ -138,7 +138,7 @@ def person_freezes(cluster: LocalCluster, tmp_path: Path, psbt: bytes) -> None:
     assert "cannot be ended early" in thaw.talk + str(thaw.facts)
     everywhere = cluster.run("phone", "freeze", "--everywhere", passphrase=True)
     assert everywhere.code == 0, everywhere
-    assert "offline: frozen, 72h00min left" in everywhere.talk
+    assert "offline: frozen, about 3 days left" in everywhere.talk
 
 
 def rescued_by_a_client(cluster: LocalCluster, tmp_path: Path) -> None:

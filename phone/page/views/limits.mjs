@@ -3,7 +3,7 @@ import { unit } from "../amounts.mjs";
 import { button, card, el, facts, field, folded, notice, row, rows, showFailure, typed } from "../dom.mjs";
 import { failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { asker, grouped, inBtc, length } from "../words.mjs";
+import { asker, grouped, inBtc, remaining } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { grantList } from "./grants.mjs";
 import { actionWords, figureLabel, figureOf, labelOf, quantity, tierTitle } from "./limit-words.mjs";
@@ -16,7 +16,7 @@ function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
   return el("div", { class: "usage" },
     whose && el("bdi", {}, asker(whose)),
     el("meter", { min: 0, max: limit.part, value: left, low: limit.part / 5, "aria-label": text }),
-    el("p", { class: "line soft" }, el("span", {}, text), more !== null && el("span", {}, t("limits.more", { length: length(more) }))),
+    el("p", { class: "line soft" }, el("span", {}, text), more !== null && el("span", {}, t("limits.more", { length: remaining(more) }))),
     exhausted && el("p", { class: "soft" }, t("limits.exhausted")));
 }
 

@@ -1,7 +1,7 @@
 // How far ahead a request's lock time is. A device without a chain backend has the height only from the first device.
 import { el } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, grouped, length } from "../words.mjs";
+import { firstDevice, grouped, remaining } from "../words.mjs";
 
 // The first device's word counts only if this device has compared the lock with its own clock, and cannot tell (null).
 export async function withReportedHeight(app, one) {
@@ -17,7 +17,7 @@ export async function withReportedHeight(app, one) {
 export function lockWarning({ locked, lock_blocks_ahead: ahead }) {
   if (!locked?.height || ahead === 0) return false;
   const height = grouped(locked.height);
-  return ahead ? t("spend.warn.blocks-ahead", { height, length: length(ahead * 600_000) }) : t("spend.warn.until-block", { height });
+  return ahead ? t("spend.warn.blocks-ahead", { height, length: remaining(ahead * 600_000) }) : t("spend.warn.until-block", { height });
 }
 
 // The block stays on the screen, with whose word it is that it has been reached.

@@ -2,7 +2,7 @@
 import { button, card, details, el, facts, field, folded, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { length, names, short } from "../words.mjs";
+import { length, names, remaining, short } from "../words.mjs";
 import { ending } from "./ending.mjs";
 import { roleOf } from "./members.mjs";
 import { accepted, newWords, shares, terms, unreviewed } from "./shares.mjs";
@@ -35,7 +35,7 @@ function timing({ delay }, { ages }) {
   return el("section", { class: "card timing" },
     facts([
       [t("change.delay"), length(delay.reasons.length ? delay.long_ms : delay.short_ms)],
-      [t("proposal.own.wait"), delay.wait_ms ? length(delay.wait_ms) : t("change.wait.over")],
+      [t("proposal.own.wait"), delay.wait_ms ? remaining(delay.wait_ms) : t("change.wait.over")],
     ]),
     !delay.wait_ms && waited,
     isLonger && el("p", { class: "soft" }, t("change.delay.longer", { length: length(delay.short_ms) })),

@@ -2,7 +2,7 @@
 import { fiat, hideable, price } from "../amounts.mjs";
 import { address, amount, button, command, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, length, moment, names, oneOf, quoted, short } from "../words.mjs";
+import { firstDevice, moment, names, oneOf, quoted, remaining, short } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
@@ -80,7 +80,7 @@ function nextStep(app, one) {
   const { request } = one;
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
   if (one.stage === "refused") return [whyOthersRefused(one.payment.approvals)];
-  if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: length(request.wait_ms) })];
+  if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: remaining(request.wait_ms) })];
   if (one.stage === "no-view") return whyNoView(request.codes);
   if (!isOthersTurn(one)) return [];
   return [

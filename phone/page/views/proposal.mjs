@@ -1,7 +1,7 @@
 // What waits besides payments and members: a proposal to all devices, looser rules, a new wallet, or a backup to save.
 import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { grouped, length, moment, names, quoted, visible } from "../words.mjs";
+import { grouped, length, moment, names, quoted, remaining, visible } from "../words.mjs";
 import { keep } from "./backup.mjs";
 import { wholeReview } from "./destinations.mjs";
 import { consenters, differences } from "./differences.mjs";
@@ -108,7 +108,7 @@ function ownProgress(matter, review) {
       { names: names(review?.timed_by ?? []), length: length(review?.cooldown_ms ?? 0) })),
     !isDue && ending(matter.end),
     !isDue && card(facts([
-      [t("proposal.own.wait"), matter.wait_ms > 0 && length(matter.wait_ms)],
+      [t("proposal.own.wait"), matter.wait_ms > 0 && remaining(matter.wait_ms)],
       [t("proposal.own.needs"), matter.missing_consents.length > 0 && names(asked)],
       [t("proposal.own.suspended"), matter.missing_consents.length > 0 && matter.suspended && names(matter.suspended.map(visible))],
       [t("proposal.own.approved"), asked.length > 0 && names(matter.consents)],

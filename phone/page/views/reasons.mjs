@@ -1,7 +1,7 @@
 // Why this device's rules ask about a payment, delay it or refuse it.
 import { money } from "../amounts.mjs";
 import { has, t } from "../text.mjs";
-import { length, names, quoted, short } from "../words.mjs";
+import { length, names, quoted, remaining, short } from "../words.mjs";
 
 export function whyAsked({ asked_because: reasons = [] }) {
   const lines = reasons.map(({ why, grant, limit_sats: limit, window_ms: window }) => {
@@ -10,7 +10,7 @@ export function whyAsked({ asked_because: reasons = [] }) {
     return has(key) && (why !== "amount" || limit !== undefined) ? t(key, { limit: money(limit ?? 0), length: length(window ?? 0) }) : t("asked.other");
   });
   const soon = reasons.find(({ more_ms: more }) => more > 0);
-  if (soon) lines.push(t(soon.why === "restored" ? "asked.restored.more" : "asked.more", { length: length(soon.more_ms) }));
+  if (soon) lines.push(t(soon.why === "restored" ? "asked.restored.more" : "asked.more", { length: remaining(soon.more_ms) }));
   return lines.length ? [...new Set(lines)] : [t("asked.other")];
 }
 
@@ -18,11 +18,11 @@ export function whyAsked({ asked_because: reasons = [] }) {
 export function askedLead(request) {
   const [{ why, more_ms: more, after_date_ms: afterDate } = {}] = request.asked_because ?? [];
   if (afterDate) return `${whyAsked(request)[0]} ${t("asked.restored.undated", { length: length(afterDate) })}`;
-  return [whyAsked(request)[0], more > 0 && t(why === "restored" ? "asked.restored.more" : "asked.more", { length: length(more) })].filter(Boolean).join(" ");
+  return [whyAsked(request)[0], more > 0 && t(why === "restored" ? "asked.restored.more" : "asked.more", { length: remaining(more) })].filter(Boolean).join(" ");
 }
 
 export const awaitedRoles = (request) =>
-  request?.awaited_roles && t("payment.awaited-roles", { names: names((request.awaited_nodes ?? request.awaited_roles).map(quoted)), length: length(request.awaited_ms) });
+  request?.awaited_roles && t("payment.awaited-roles", { names: names((request.awaited_nodes ?? request.awaited_roles).map(quoted)), length: remaining(request.awaited_ms) });
 
 // Why the node has no fresh view of the chain, and what to do about it.
 export const whyNoView = (codes) => codes.map((code) => `no-view.${code.replace("policy-chain-", "")}`).filter((key) => has(key)).map((key) => t(key));

@@ -73,7 +73,8 @@ def test_a_diff_of_two_files_names_the_old_one(tmp_path, capsys, monkeypatch):
     ("left_s", "whole_s", "words"),
     [
         (10, 10, "10 seconds"),
-        (80, 90, "80 seconds"),
+        (80, 90, "1 minute 30 seconds"),
+        (13_000, 13_200, "3 hours 40 minutes"),
         (129_000, 129_600, "36 hours"),
         (172_000, 172_800, "2 days"),
     ],

@@ -17,7 +17,6 @@ from assent._client.rescue import freezes
 from assent._device.members.thefts import secure_wallets
 from assent._device.members.voters import NodeVoter
 from assent.cli.commands import run
-from assent.cli.freeze import _hours
 from assent.node import Node
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import PeerError, StateError
@@ -214,8 +213,3 @@ def test_only_a_freeze_waits_for_a_coordinator_of_another_release(any_release):
     )
     with nullcontext() if any_release else pytest.raises(PeerError):
         assert connection.wait(lambda: seconds[0] == 5, 15, any_release=any_release)
-
-
-def test_the_receipt_for_a_repeated_freeze_shows_the_length_that_was_asked_for():
-    assert _hours(2 * DAY_MS - 40) == "48h00min"
-    assert _hours(2 * DAY_MS - 60_000) == "47h59min"

@@ -86,7 +86,7 @@ def test_a_payment_is_refused_with_the_tag_of_its_rule_and_with_advice(how, tag)
 
 def test_a_refusal_says_when_payments_leave_the_window():
     _, judged = result(velocity="[{window: 24h, sum: 200sat}]", case=SPENT.replace("1h", "20h"))
-    assert "frees up in about 5 hours" in judged.judgement.reasons[0].text
+    assert "frees up in about 4 hours" in judged.judgement.reasons[0].text
 
 
 def test_a_test_case_pays_one_node_through_channels():

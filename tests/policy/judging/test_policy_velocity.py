@@ -177,7 +177,7 @@ def test_by_the_calendar() -> None:
     day = Velocity(Calendar(Period.DAY, BERLIN), count=1)
     (text,) = said(velocity_count, day, made)
     assert text.startswith("this day (Europe/Berlin) would total 2 spends; ")
-    assert text.endswith("; budget frees up in about 6 hours")
+    assert text.endswith("; budget frees up in about 5 hours")
     assert said(velocity_count, replace(day, count=2), made) == []
     assert said(velocity_count, replace(day, window=Calendar(Period.DAY, UTC)), made) == []
     (text,) = said(velocity_count, replace(day, window=Calendar(Period.WEEK, BERLIN), count=2), made)
@@ -213,7 +213,7 @@ def test_a_lifetime() -> None:
         (DAILY, NOW_MS - HOUR + DAY, "the last 24h: the budget counts as used up for about 23 hours more"),
         (
             Calendar(Period.DAY, BERLIN), NOW_MS + 5 * HOUR + 14 * 60_000,
-            "this day (Europe/Berlin): the budget counts as used up for about 6 hours more",
+            "this day (Europe/Berlin): the budget counts as used up for about 5 hours more",
         ),
         (Lifetime(), None, "the wallet's lifetime: the budget counts as used up permanently; "
          "use a rolling or calendar window instead"),
