@@ -7,6 +7,8 @@ import { setFirstDevice } from "./words.mjs";
 
 const LONGEST_REST_MS = 2_000;
 
+const WHILE_LOCKED = ["locked", "rewrap"];
+
 // Enter in a text field moves to the next one, and in the last it presses the view's first button.
 function enterGoesOn({ key, target, isComposing }) {
   const fields = [...document.querySelectorAll("main .inputs > input:not([type=file])")], at = fields.indexOf(target);
@@ -109,6 +111,7 @@ export class App {
 
   // A slow earlier render must not replace a newer one.
   async #open(entry, isNews = false) {
+    if (this.connection === "locked" && !WHILE_LOCKED.includes(entry.name)) return this.go("locked", {}, { replace: true });
     this.#at = entry;
     const look = ++this.#looks, draw = this.#views[entry.name];
     const isOld = () => look !== this.#looks;

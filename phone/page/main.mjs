@@ -52,7 +52,7 @@ class PhoneApp extends App {
     await this.begun();
     const isMember = this.state.stage === "member";
     if (this.connection !== "up") this.setConnection(isMember ? "locked" : "not-joined");
-    return this.go(isMember ? "locked" : "join", { opens: isMember }, { replace: true });
+    return this.go(isMember ? "locked" : "join", {}, { replace: true });
   }
 
   // Only terminating the worker clears its memory.

@@ -11,6 +11,10 @@ export class Phone extends EventTarget {
   #door = "";
   #isRescuing = false;
 
+  get hasWorker() {
+    return Boolean(this.#worker);
+  }
+
   begin() {
     this.end();
     this.#worker = new Worker(new URL("worker.mjs", import.meta.url), { type: "module" });

@@ -41,7 +41,7 @@ const otherLine = new Line({
 const world = {
   commit: (records, things) => journal.commit(plain(records), plain(things)),
   ask_table: (where, message) => table.ask(where, plain(message)),
-  call: (where, path, message, greets) => call(where, path, plain(message), greets && greet),
+  call: (where, path, message, greets) => call(where, path, plain(message), greets && greet, () => line.renew(where)),
   connect: (where) => line.connect(where),
   send: (message) => line.send(plain(message)),
   connect_other: (where) => otherLine.connect(where),

@@ -127,6 +127,7 @@ def test_the_errors_of_a_recovery_stand_at_their_field(new, looked, tmp_path):
     phone = new.phone
     phone.press("Restore a lost phone")
     phone.reads("belong to localhost")
+    phone.reads("Known payees that you saved on the old phone do not come back")
     looked(phone, "recover-file")
     (tmp_path / "backup").write_text("{}")
     for prepare, said, field in (

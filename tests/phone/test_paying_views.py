@@ -344,3 +344,16 @@ def test_nothing_is_offered_for_sending_while_the_phone_is_offline(at):
     at.worker.events.put({"event": "line", "up": False})
     at.phone.reads("Nothing can be sent until")
     assert at.phone.run("document.querySelectorAll('.acts .key').length") == 0
+
+
+def test_a_link_that_the_system_pastes_gives_its_message_even_to_a_quick_continue(at):
+    at.worker.acts["read-payee"] = lambda to, **_: {"to": MINER, "sats": 600_000, "note": "Order #42 & tip"}
+    at.phone.press("Send")
+    at.phone.at("send")
+    at.phone.run(f"""{{
+      to.value = 'bitcoin:{MINER}?amount=0.006&message=Order';
+      to.dispatchEvent(new InputEvent('input', {{ bubbles: true }}));
+      document.querySelector('.acts button').click();
+    }}""")
+    at.phone.at("review")
+    assert said(at, "draft")[0]["note"] == "Order #42 & tip"

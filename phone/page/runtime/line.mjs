@@ -44,6 +44,15 @@ export class Line {
     this.#held.splice(0, this.#held.length - HELD_LETTERS);
   }
 
+  // A connection to a machine that hangs, or over a network that is gone, stays open until somebody gives it up.
+  renew(where) {
+    if (where !== this.#where || !this.#isUp) return;
+    const socket = this.#socket;
+    this.#closed(socket);
+    socket.onclose = socket.onmessage = null;
+    socket.close();
+  }
+
   end() {
     this.#where = undefined;
     this.#socket?.close();
@@ -58,14 +67,7 @@ export class Line {
     this.#socket?.close();
     this.#isUp = false;
     const socket = (this.#socket = socketAt(this.#where, "/letters"));
-    socket.onclose = ({ code }) => {
-      if (socket !== this.#socket) return;
-      this.#isUp = false;
-      this.#isUnknown = code === NOT_KNOWN;
-      this.#phone.up(false, this.#isUnknown);
-      this.#again(code === REPLACED ? LONGEST_MS : this.#pause);
-      this.#pause = Math.min(LONGEST_MS, this.#pause * 2);
-    };
+    socket.onclose = ({ code }) => this.#closed(socket, code);
     socket.onmessage = ({ data }) => {
       socket.onmessage = (event) => this.#phone.message(new Uint8Array(event.data));
       socket.send(this.#phone.greet(new Uint8Array(data)));
@@ -78,6 +80,15 @@ export class Line {
     };
   }
 
+  #closed(socket, code) {
+    if (socket !== this.#socket) return;
+    this.#isUp = false;
+    this.#isUnknown = code === NOT_KNOWN;
+    this.#phone.up(false, this.#isUnknown);
+    this.#again(code === REPLACED ? LONGEST_MS : this.#pause);
+    this.#pause = Math.min(LONGEST_MS, this.#pause * 2);
+  }
+
   #accepted(socket) {
     if (socket !== this.#socket || !this.#isUp) return;
     this.#isUnknown = false;
@@ -87,11 +98,12 @@ export class Line {
 
 // Send a request, and return its reply. The gateway takes three at once, and closes with FLOODED before it handles another.
 // Only then is the request sent again: after any other failure it may have been carried out.
-export async function call(where, path, message, greet) {
+// `onSilent` is called if the gateway does not even take the connection.
+export async function call(where, path, message, greet, onSilent) {
   const end = performance.now() + CALL_MS;
   for (let pause = BUSY_MS; ; pause = Math.min(BUSY_LONGEST_MS, 2 * pause)) {
     try {
-      return await callOnce(where, path, message, greet);
+      return await callOnce(where, path, message, greet, onSilent);
     } catch (error) {
       if (error.cause !== FLOODED || performance.now() > end) throw error;
     }
@@ -100,18 +112,20 @@ export async function call(where, path, message, greet) {
 }
 
 // Send one request on its own connection. A member first answers the gateway's challenge with `greet`.
-function callOnce(where, path, message, greet) {
+function callOnce(where, path, message, greet, onSilent) {
   const socket = socketAt(where, path);
+  const silent = setTimeout(() => onSilent?.(), ANSWER_MS);
   const late = setTimeout(() => socket.close(), CALL_MS);
   return new Promise((resolve, reject) => {
     const ask = () => {
+      clearTimeout(silent);
       socket.onmessage = ({ data }) => resolve(new Uint8Array(data));
       socket.send(message);
     };
     socket.onclose = ({ code }) => reject(new Error("nobody answers", { cause: code }));
     if (greet) socket.onmessage = ({ data }) => { socket.send(greet(new Uint8Array(data))); ask(); };
     else socket.onopen = ask;
-  }).finally(() => { clearTimeout(late); socket.close(); });
+  }).finally(() => { clearTimeout(silent); clearTimeout(late); socket.close(); });
 }
 
 // The connection to the pairing server: one reply for each request.

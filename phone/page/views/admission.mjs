@@ -137,7 +137,7 @@ export async function admission(app, { badLink }, isOld) {
   if (app.state.role === "node") remindOfSheets();
   if (found.admitted) {
     await app.known();
-    if (!isOld()) await app.go("locked", { opens: true }, { replace: true });
+    if (!isOld()) await app.go("locked", {}, { replace: true });
     return undefined;
   }
   return {

@@ -115,6 +115,7 @@ export async function approval(app, { id }, isOld) {
     back: app.home,
     small: true,
     body: [
+      app.isCutOff && notice("warn", t("line.answer-kept")),
       warning,
       warnings(one),
       await fundingNote(app, one),

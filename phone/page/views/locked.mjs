@@ -5,10 +5,9 @@ import { t } from "../text.mjs";
 import { connecting, waitingView } from "./joining.mjs";
 import { byPhrase } from "./rewrap.mjs";
 
-// `opens` is set if the worker has just started. After a lock, a new worker must be started.
-export async function locked(app, { opens }) {
+export async function locked(app) {
   const start = async (secret) => {
-    if (!opens) await app.begun();
+    if (!app.phone.hasWorker) await app.begun(); // a lock ends it
     await app.phone.act("live", { secret });
   };
   const open = async () => {
@@ -17,12 +16,12 @@ export async function locked(app, { opens }) {
     try {
       await connecting(app, () => start(secret));
     } catch (error) {
-      await app.go("locked", { opens: true }, { replace: true });
+      await app.go("locked", {}, { replace: true });
       throw error;
     }
     await app.go(location.hash.startsWith("#d=") ? "moved" : "home", {}, { replace: true });
   };
-  if (opens && !(await app.phone.act("live")).needs_secret) return void (await app.home());
+  if (app.phone.hasWorker && !(await app.phone.act("live")).needs_secret) return void (await connecting(app, app.home));
   if (app.connection === "not-joined") app.setConnection("locked");
   return {
     title: t("locked.title"),

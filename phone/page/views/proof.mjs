@@ -96,6 +96,7 @@ export async function proofApproval(app, one, wrong) {
     back: app.home,
     small: true,
     body: [
+      app.isCutOff && notice("warn", t("line.answer-kept")),
       warnings(one),
       contents(one),
       partsCard(parts),

@@ -13,7 +13,7 @@ const FIELDS = { "seed-phrase-length": "words", "seed-phrase-word": "words", "se
 const consequences = (app, name = "NAME") => [
   app.state.unused && notice("warn", t("recover.replaces")),
   notice("warn", t("recover.alone")),
-  el("p", { class: "soft" }, t("recover.new-words")),
+  el("p", { class: "soft" }, t("recover.payees"), " ", t("recover.new-words")),
   folded(t("recover.later"), el("p", {}, t("recover.later.how")), el("p", {}, t("join.replace.limit")),
     command(`assent member replace ${name} --lost ${PHONE_OPTIONS}`, t("join.replace.how"))),
 ];

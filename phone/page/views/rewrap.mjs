@@ -23,6 +23,7 @@ export function rewrap(app) {
     await app.known();
     if (app.state.stage !== "member") {
       secret.fill(0);
+      app.setConnection("not-joined");
       return app.go("join", {}, { replace: true });
     }
     await connecting(app, () => app.phone.act("live", { secret }));

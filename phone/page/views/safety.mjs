@@ -1,13 +1,17 @@
 // Freezes wallets on this device or on all devices, says who can still sign, and explains recovery.
 import { banner, button, card, command, confirmed, el, facts, folded, notice, row, rows } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { day, firstDevice, length, moment, names, quoted } from "../words.mjs";
+import { day, firstDevice, moment, names, quoted, remaining } from "../words.mjs";
 import { hasChannels } from "./channels.mjs";
 
 const DAY_MS = 24 * 3_600_000, FREEZE_MS = 3 * DAY_MS, ONCE_IN_MS = 30 * DAY_MS;
 
 // This device's freeze of all devices, while it lasts.
 const issued = ({ frozen_everywhere: last }) => last && (last.age_ms ?? 0) < last.wanted_ms && last;
+
+// A computer's node goes on sending its freeze by itself. Any other device does so only while it is open.
+const keepOpen = (app, wallet) => issued(wallet) && Object.keys(issued(wallet).taken ?? {}).length === 0 &&
+  !(app.state.desk && app.state.role === "node") && t("safety.keep-open");
 
 // Return [name, is it known to be frozen, text] for each other device, from its receipt or else its heartbeat.
 function others(status, wallet) {
@@ -16,7 +20,7 @@ function others(status, wallet) {
   return [...new Set([...peers.map((peer) => peer.name), ...Object.keys(taken), ...silent])].sort().map((name) => {
     const peer = peers.find((one) => one.name === name), isHeard = peer && !peer.hidden && peer.heard_s !== null;
     const receipt = Object.hasOwn(taken, name) && taken[name], left = receipt ? receipt.left_ms - age : 0;
-    if (left > 0) return [name, true, t("safety.device.until", { length: length(left) })];
+    if (left > 0) return [name, true, t("safety.device.until", { length: remaining(left) })];
     if (isHeard && peer.frozen?.includes(wallet.name)) return [name, true, t("safety.device.frozen")];
     return [name, false, t(`safety.device.${silent.includes(name) ? "silent" : receipt || isHeard ? "open" : "unknown"}`)];
   });
@@ -33,7 +37,7 @@ function freezeOf(status, wallet) {
 const reasons = (wallet) => [
   wallet.frozen_by_owner && t("safety.own"),
   wallet.frozen_by_rule && t("safety.rule"),
-  ...(wallet.frozen_by ?? []).map(({ who, left_ms: left }) => t("safety.by", { name: who, length: length(left) })),
+  ...(wallet.frozen_by ?? []).map(({ who, left_ms: left }) => t("safety.by", { name: who, length: remaining(left) })),
   wallet.frozen && !wallet.frozen_by_owner && !wallet.frozen_by?.length && t("safety.held"),
 ].filter(Boolean);
 
@@ -48,7 +52,8 @@ function othersNotice(status) {
     command("assent freeze --everywhere", t("safety.channels.command", { first: firstDevice() })));
 }
 
-const state = (wallet, { devices, isBlocked }) => [
+const state = (app, wallet, { devices, isBlocked }) => [
+  keepOpen(app, wallet) && notice("warn", keepOpen(app, wallet)),
   isBlocked ? notice("frozen", el("b", {}, t("safety.blocked")), el("p", {}, t("safety.blocked.limit", { t: wallet.t })))
     : notice("bad", t(wallet.frozen ? "safety.can-sign" : "safety.can-sign.others", { t: wallet.t })),
   isBlocked && devices.some(([, isFrozen]) => !isFrozen) && notice("warn", t("safety.blocked.others")),
@@ -69,8 +74,9 @@ export function frozenBanner(app, status, wallet) {
   const { isBlocked, count, devices } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
   const unfrozen = devices.filter(([, isFrozen]) => !isFrozen).map(([name]) => (name === t("safety.this") ? app.state.name : name));
   const unconfirmed = unfrozen.length > 0 && t("home.frozen.unconfirmed", { names: names(unfrozen.map(quoted)) });
-  const text = [wallet.frozen && ownFreeze(wallet), t(`${key}.lead`), unconfirmed].filter(Boolean).join(" ");
-  return count > 0 && banner(isBlocked ? "frozen" : "warn", t(key, { wallet: wallet.name }), text, () => app.go("safety"));
+  const text = [wallet.frozen && ownFreeze(wallet), t(`${key}.lead`), keepOpen(app, wallet) || unconfirmed].filter(Boolean).join(" ");
+  const title = t(count > 0 ? key : "frozen.title.partly", { wallet: wallet.name });
+  return (count > 0 || keepOpen(app, wallet)) && banner(isBlocked ? "frozen" : "warn", title, text, () => app.go("safety"));
 }
 
 // The name "" means every wallet.
@@ -84,7 +90,7 @@ function everywhere(app, wallets, name = "") {
   const wait = Math.min(...wallets.map(({ frozen_everywhere: last }) => (last ? ONCE_IN_MS - (last.age_ms ?? 0) : 0)));
   const terms = el("p", { class: "soft" }, t("safety.everywhere.terms"));
   if (wait <= 0) return [button(t("safety.everywhere"), freeze(app, name, FREEZE_MS), "wrong"), terms];
-  return wallets.every(issued) ? terms : el("p", { class: "soft" }, t("safety.everywhere.used", { length: length(wait) }));
+  return wallets.every(issued) ? terms : el("p", { class: "soft" }, t("safety.everywhere.used", { length: remaining(wait) }));
 }
 
 function buttons(app, status, wallets, name = "") {
@@ -100,7 +106,7 @@ function walletCard(app, status, wallet) {
   const found = freezeOf(status, wallet);
   return card(
     el("h2", {}, wallet.name),
-    found.isBegun ? state(wallet, found) : el("p", {}, t(status.heads ? "safety.open" : "safety.open.no-share")),
+    found.isBegun ? state(app, wallet, found) : el("p", {}, t(status.heads ? "safety.open" : "safety.open.no-share")),
     status.wallets.length > 1 ? folded(t("safety.only", { wallet: wallet.name }), buttons(app, status, [wallet], wallet.name)) : buttons(app, status, [wallet]));
 }
 
@@ -117,7 +123,7 @@ function drill(app, wallets) {
     el("h2", {}, t("safety.drill")),
     el("p", {}, t("safety.drill.text", { first }), wallets.some((one) => one.drill_due) && [" ", el("b", {}, t("safety.drill.due"))]),
     facts(wallets.map((one) => [t("safety.drill.last", { wallet: one.name }), one.drill_passed_ms ? day(one.drill_passed_ms) : t("safety.drill.never")])),
-    !app.state.desk && (left > 0 ? notice("good", t("safety.drill.ready", { length: length(left), first })) : button(t("safety.drill.join"), lend, "quiet key")),
+    !app.state.desk && (left > 0 ? notice("good", t("safety.drill.ready", { length: remaining(left), first })) : button(t("safety.drill.join"), lend, "quiet key")),
     command("assent drill", t("safety.drill.command", { first })));
 }
 
@@ -157,7 +163,7 @@ export async function frozen(app, { wallet: name }) {
   return {
     title: t(`frozen.title.${found.isBlocked ? "blocked" : isAlone ? "here" : found.isBegun ? "partly" : "open"}`),
     lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !issued(wallet) && [" ", t("frozen.advice")]],
-    body: [card(state(wallet, found)), othersNotice(status)],
+    body: [card(state(app, wallet, found)), othersNotice(status)],
     acts: [everywhere(app, status.wallets), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
   };
 }

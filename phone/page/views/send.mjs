@@ -48,20 +48,21 @@ async function pasted() {
 
 const abridged = (to) => `${to.slice(0, 8)}…${to.slice(-8)}`;
 
+// Continue waits for this, or a quick tap would lose a link's message. It also reports any error.
+let reading;
+
 function payeeCard(app, { wallet, to }, known) {
   const take = (get, name) => async () => {
     input("to").value = (await get()) || typed("to");
     await readPayee(app, wallet, name);
   };
-  const changed = () => {
-    readPayee(app, wallet).catch(() => {}); // Continue reports it
-  };
+  const oninput = () => { reading = readPayee(app, wallet).catch(() => {}); };
   const choose = (one) => button([el("bdi", {}, visible(one.name)), " ", el("small", {}, abridged(one.to))], async () => {
     document.querySelector(".known").closest("details").open = false;
     await take(() => one.to, one.name)();
   }, "quiet known");
   return card(
-    field("to", t("send.to"), "", { value: to, placeholder: t(app.state.desk ? "desk.send.to.hint" : "send.to.hint"), onchange: changed }),
+    field("to", t("send.to"), "", { value: to, placeholder: t(app.state.desk ? "desk.send.to.hint" : "send.to.hint"), oninput }),
     el("div", { class: "side-by-side" }, button(t("send.paste"), take(pasted), "quiet small"), button(t("send.scan"), take(scan), "quiet small")),
     known.length > 0 && folded(t("send.known", { count: known.length }), known.map(choose)));
 }
@@ -152,6 +153,7 @@ export async function send(app, given) {
   const refreshed = funds(true).then((fresh) => Object.assign(held, fresh), () => {});
   const draft = async () => {
     if (!typed("to")) throw new Failure(t("send.to.empty"), { field: "to" });
+    await reading;
     const texts = Object.fromEntries(["to", "amount", "unit", "name", "note"].map((id) => [id, typed(id)])), everything = isMax();
     const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
     const kept = { wallet, ...texts, max: everything && typedAmount(), suggested: suggestions() };

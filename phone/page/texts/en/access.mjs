@@ -91,6 +91,7 @@ export default {
   "recover.by-words": "Use the seed phrase instead",
   "recover.replaces": "This replaces the key that this phone made when it began to join. The seed phrase shown then restores nothing: keep the lost phone's.",
   "recover.alone": "Never use the old phone again afterwards. This one cannot know what that one signed, so its limits count as used up for a while.",
+  "recover.payees": "Known payees that you saved on the old phone do not come back. Those in your rules do.",
   "recover.new-words": "A restored phone signs as before, but needs a new seed phrase before you next add, replace or remove a device.",
   "recover.later": "How to get a new seed phrase later",
   "recover.later.how": "Replace this phone as if it were lost. If too few other devices are left for that, move the money to a new wallet.",

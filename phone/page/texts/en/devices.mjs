@@ -82,6 +82,7 @@ export default {
   "safety.device.open": "Not frozen",
   "safety.device.silent": "No answer yet",
   "safety.device.unknown": "Unknown",
+  "safety.keep-open": "No other device has confirmed the freeze yet. Keep this app open and unlocked until one has.",
   "safety.can-sign": "Payments can still be signed without this device: it takes {t} devices, and too few are known to be frozen.",
   "safety.can-sign.others": "Payments can still be signed: it takes {t} devices, and too few are known to be frozen.",
   "safety.blocked": "Too few devices are left to sign a new payment.",

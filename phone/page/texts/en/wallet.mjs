@@ -38,7 +38,7 @@ export default {
   "home.partly-frozen": "“{wallet}” is only partly frozen",
   "home.partly-frozen.lead": "The other devices can still send payments.",
   "home.offline": "You are offline",
-  "home.offline.lead": "Your money is safe, but you cannot send or approve. Check your connection, and that {first} is on.",
+  "home.offline.lead": "Your money is safe, but you cannot start a payment. An approval or refusal is kept, and takes effect once this app is connected again. Check your connection, and that {first} is on.",
   "home.partly": "This phone cannot reach {first}",
   "home.partly.lead": "You cannot send, and the balance may be old. Your answers and freezes still reach the other devices, through {name}.",
   "home.paper.skipped": "Seed phrase not written down",
