@@ -44,9 +44,8 @@ class NoAnchor(Event, frozen=True):
     def describe(self) -> str:
         """Return a warning that, without an anchor file, the node must wait for its peers after each restart."""
         return (
-            "This node has no anchor (a small file that detects a rollback of its data), so after each restart it "
-            "signs nothing until its peers have answered. To keep one on another disk, use --anchor or set "
-            "`anchor:` in config.yaml."
+            "This node has no guard file, which detects an old copy of its data, so after each restart it waits for "
+            "its peers. To keep one on another disk, use --anchor or set `anchor:` in config.yaml."
         )
 
 
@@ -58,8 +57,8 @@ class AnchorOnDataDisk(Event, frozen=True):
     def describe(self) -> str:
         """Return a warning that restoring this disk would roll back both the data and the anchor file."""
         return (
-            "This node's anchor is on the same disk as its data directory. The node starts without its peers, but "
-            "restoring an old image of that disk would roll back both unnoticed. Prefer another disk."
+            "This node's guard file is on the same disk as its data, so an old image of that disk would go "
+            "unnoticed. Prefer another disk."
         )
 
 

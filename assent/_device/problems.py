@@ -16,6 +16,7 @@ class ProblemCode(StrEnum):
     ANCHOR_MISSING = "anchor-away"
     ANCHOR_ON_DATA_DISK = "anchor-beside"
     STOPPED = "stopped"
+    ALARM = "alarm"
     SERVICE_STOPPED = "service-stopped"
     PROGRAMS_HELD = "programs-held"
     SERVICE_SETTINGS = "service-settings"

@@ -237,7 +237,7 @@ def _check_words(call: Call, file: Path, words_file: Path | None) -> None:
     call.output.talk(_WHERE_TO_TYPE, Level.WARNING)
     checked = check_phrase(file, call.network, partial(read_words, words_file))
     call.output.talk(
-        f"This backup has share epoch {checked.share_epoch}. Compare that with the number after 'shares' on the "
+        f"This backup has share version {checked.share_epoch}. Compare that with the number after 'shares' on the "
         "newest sheet; if it is lower, the backup is outdated or its ASSENT1/LINKS codes were not scanned."
     )
     restores = "that member, which holds no share"

@@ -105,7 +105,7 @@ GROUPS = {
         "node": Entry("run:node", "Run a signing node, or list its records."),
         "coordinator": Entry("run_coordinator:coordinator", "Run a coordinator."),
         "service": Entry("device_run:service", "Run the wallet service, which finishes payments."),
-        "keygen": Entry("keygen:keygen", "Generate a wallet key with the roster's nodes."),
+        "keygen": Entry("keygen:keygen", "Generate a wallet key with the cluster's nodes."),
         "regtest": Entry("regtest:regtest", "Run a private test chain that funds this wallet."),
     },
     "Help": {

@@ -25,7 +25,7 @@ _NO_WALLET = (
 def doctor(call: Call) -> None:
     """Check this device for problems, and say how to fix each one.
 
-    On a node, this checks the anchor file (rollback detection), connections, clock, policy, oracles and backups,
+    On a node, this checks the alarms, the guard file, connections, clock, policy, oracles and backups,
     whether there is a rescue address, and whether the loss of one device or person would lock a wallet. On a node or
     a client, it checks the chain backend and the wallet service. On mainnet it lists the open steps of a new
     wallet's checklist. The exit code is 3 if there is a problem. A reminder, such as that of a missing rescue

@@ -19,14 +19,15 @@ from policy.profile.wording import sats
 __all__ = ["channel_lines", "health_lines"]
 
 _EXITS = {"approved": "forced close approved here", "opened": "being closed by force"}
+_DOCTOR = "see `assent doctor`"
 _LEADS = {"critical": "AT RISK", "warning": "ATTENTION", "info": "reminder"}
 
 
 def channel_lines(member: MemberOfChannels) -> list[str]:
     """Format the channels of one wallet as this node has seen them certified."""
     rows = [f"    channels: {len(member.channels)}, as of entry {member.height:_} of their log"]
-    rows += [alarm(f"    TAKES NO PART in channels: {member.trouble}")] if member.trouble else []
-    rows += [] if member.health else [alarm(f"    AT RISK: {text}") for text in member.warnings]
+    rows += [alarm(f"    TAKES NO PART in channels: {member.trouble}", _DOCTOR)] if member.trouble else []
+    rows += [] if member.health else [alarm(f"    AT RISK: {text}", _DOCTOR) for text in member.warnings]
     rows += (one_line(_channel_line(channel)) for channel in member.channels)
     rows += [f"    {_debts_line(member.loop_outs)}"] if member.loop_outs else []
     return [*rows, *(health_lines(member.health) if member.health else ())]
@@ -39,8 +40,8 @@ def health_lines(health: ChannelHealth) -> list[str]:
         is_silent = any(member.is_awake is False for member in health.members)
         rows.insert(0, row(f"    members: {', '.join(map(_member, health.members))}", is_warning=is_silent))
     for it in health.findings:
-        text = f"    {_LEADS.get(it.severity, it.severity)}: {it.text}; {it.do}"
-        rows.append(row(text, is_alarm=it.severity == CRITICAL, is_warning=it.severity == WARNING))
+        text = f"    {_LEADS.get(it.severity, it.severity)}: {it.text}"
+        rows.append(row(text, it.do, is_alarm=it.severity == CRITICAL, is_warning=it.severity == WARNING))
     return rows
 
 

@@ -54,11 +54,16 @@ def _view_lines(view: OracleView) -> Iterator[str]:
     if view.own_backend:
         source = f"this node's own backend, or else by {source}"
     is_stale = view.fault and not view.is_starting
-    yield row(f"  the chain for wallet {view.wallet}, by {source}: {_state(view)}", is_alarm=is_stale)
+    yield row(
+        f"  the chain for wallet {view.wallet}, by {source}: {_state(view)}",
+        view.do if is_stale else "",
+        is_alarm=is_stale,
+    )
     for oracle in view.oracles:
-        marks = ["SILENT"] * oracle.is_silent + ["CONFLICT (assent evidence list)"] * oracle.has_conflict
+        marks = ["SILENT"] * oracle.is_silent + ["CONFLICT"] * oracle.has_conflict
         text = f"    oracle {oracle.name}: {', '.join([last_answer(oracle), *marks])}"
-        yield row(text, is_alarm=oracle.has_conflict, is_warning=oracle.is_silent)
+        do = "run `assent evidence list`, and replace it" if oracle.has_conflict else ""
+        yield row(text, do, is_alarm=oracle.has_conflict, is_warning=oracle.is_silent)
 
 
 def _state(view: OracleView) -> str:

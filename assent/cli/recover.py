@@ -71,7 +71,7 @@ class _TerminalPrompts:
     def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
         if self.yes:
             return True
-        self.call.output.talk("Compare this roster fingerprint with another party's (`assent roster show`):")
+        self.call.output.talk("Compare this fingerprint with another device's (`assent roster show`):")
         self.call.output.talk(words_table(fingerprint))
         return confirmed_by_user("Is the fingerprint the same? Type yes")
 
@@ -271,12 +271,12 @@ def _allow_mainnet(call: Call, datadir: DataDir) -> None:
 def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress: Progress) -> Recovered:
     if given.roster_file is not None:
         raise _conflict(
-            "--roster does not apply to a node, because its backup or state store contains the roster; omit --roster"
+            "--roster does not apply to a node, because its backup or state store names the members; omit --roster"
         )
     if bool(given.backups) == bool(given.from_store):
         raise _conflict("a node needs either --backup for each wallet or --from-store, but not both")
     if given.from_store and options.epoch:
-        raise _conflict("a state store restores its newest epoch; omit --epoch, or use --backup")
+        raise _conflict("a state store restores its newest members; omit --epoch, or use --backup")
     if given.from_store:
         return recover_from_store(options, _location(given), NETWORKS, given.anchor, prompts, progress)
     anchor = "" if given.anchor is None else str(given.anchor)
@@ -299,7 +299,7 @@ def _coordinator(
         )
     if given.roster_file is None:
         raise UsageError(
-            "the roster is needed: pass --roster with any party's roster file or a wallet's backup",
+            "the member list is needed: pass --roster with any member's file of it, or a wallet's backup",
             code="missing-option",
         )
     return recover_coordinator(options, given.roster_file, given.bind, prompts, progress)

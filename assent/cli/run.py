@@ -47,7 +47,7 @@ _CHANNEL_NOTICES = {
 _LINKS = {
     "connected": "connected to coordinator {}",
     "connecting": "lost the connection to coordinator {}; trying again",
-    "refused": "coordinator {} refuses this node; is the roster the same?",
+    "refused": "coordinator {} refuses this node; is it of another cluster?",
 }
 
 

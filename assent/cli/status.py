@@ -11,16 +11,16 @@ import click
 from msgspec import to_builtins
 
 from assent._client.members.news import member_news, members_if_known, release_news
+from assent._client.status.node_alarms import plain_alarms, what_happened
 from assent._device.directory.locating import find_lone_oracle
 from assent._device.processes.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
-from assent.cli.quarantine import head_lines
-from assent.cli.status_rows import Row, alarm, row, warning
+from assent.cli.status_rows import HIDDEN, Row, alarm, head_lines, row, warning
 from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
-from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, StoreShown
+from cluster.admin.status_replies import Alarm, CoordinatorStatus, NodeStatus, NodeWallet, StoreShown
 from cluster.errors import ClusterError, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 __all__ = ["status"]
 
 _ALARMING_NEWS = ("roster-split", "resharing-stuck")
+_PUSH_STEP = "switch its notifications off and on again, or see `assent pages on-a-phone`"
 
 
 @click.command()
@@ -150,7 +151,7 @@ def _routed_beside(datadir: DataDir) -> tuple[dict[str, object], list[str]]:
 def _app_failure_lines(facts: CoordinatorStatus) -> list[str]:
     if facts.door is None or not facts.door.app_failure:
         return []
-    return [alarm(f"  the Android app CANNOT CONNECT: {facts.door.app_failure}; see `assent doctor`")]
+    return [alarm(f"  the Android app CANNOT CONNECT: {facts.door.app_failure}", "see `assent doctor`")]
 
 
 def _routed_lines(facts: CoordinatorStatus) -> list[str]:
@@ -178,7 +179,8 @@ def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, objec
             facts = {**facts, "client_store": store}
             needs_owner = store.is_replaced or store.role == "behind"
             has_failed = store.role == "writer" and store.is_failing
-            service.append(row(f"  {store.describe()}", is_alarm=has_failed, is_warning=needs_owner))
+            do = "see `assent doctor`" if has_failed or store.role == "behind" else ""
+            service.append(row(f"  {store.describe()}", do, is_alarm=has_failed, is_warning=needs_owner))
             service += (warning(f"  {line}") for line in store.unsettled)
         held = [] if is_standby else held_wallets(client)
     service += (warning(f"  {wallet.describe()}; {wallet.advice}") for wallet in held)
@@ -188,7 +190,10 @@ def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, objec
 def _print(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
     """Print a status with what is unsettled about the members. `roster` is null in JSON if that is not known."""
     shown = members_if_known(datadir)
-    news = (row(f"  {it}", is_alarm=it.code in _ALARMING_NEWS, is_warning=True) for it in member_news(shown))
+    news = (
+        row(f"  {it.text}", it.do, is_alarm=it.code in _ALARMING_NEWS, is_warning=True)
+        for it in member_news(shown)
+    )
     lines = (output.styled(output.amounts(line), _level(line)) for line in (*rows, *news))
     output.give({**facts, "roster": shown}, "\n".join(lines))
 
@@ -231,9 +236,16 @@ def _node_line(node: NodeReport) -> str:
     parts += [f"FROZEN: {name}" for name in node.frozen_names or ()]
     if node.hidden and not off_ms and node.reach != "version-mismatch":
         alternative = "" if node.records is not None else ", or the coordinator has just started"
-        parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{alternative}")
+        parts.append(HIDDEN + alternative)
     needs_owner = node.hidden or off_ms or node.reach == "version-mismatch"
-    return row(f"  node {node.name}: {', '.join(parts)}", is_alarm=node.frozen_names, is_warning=needs_owner)
+    code = "peer-frozen" if node.frozen_names else "peer-hidden" if node.hidden and not off_ms else ""
+    do = code and Alarm.of(code, node.name).do
+    return row(
+        f"  node {node.name}: {', '.join(parts)}",
+        do,
+        is_alarm=node.frozen_names,
+        is_warning=needs_owner,
+    )
 
 
 def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
@@ -247,7 +259,8 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
         if facts.door.app:
             rows.append(f"  address for the Android app: {facts.door.app}")
         rows += _app_failure_lines(facts)
-        rows += [alarm(f"  push to {name} FAILED: {why}") for name, why in facts.door.push_failures.items()]
+        for name, why in facts.door.push_failures.items():
+            rows.append(alarm(f"  push to {name} FAILED: {why}", _PUSH_STEP))
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
     for health in (health for health in facts.channels or () if health.findings):
@@ -278,7 +291,7 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = (), upgraded:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
         rows += _drill_lines(wallet.name, wallet.drill_passed_ms) if wallet.stage == Stage.COMPLETE else []
         rows += _channel_lines(facts, wallet.name)
-        rows += [alarm(f"    FROZEN: {wallet.frozen}")] if wallet.frozen else []
+        rows += [alarm(f"    FROZEN: {wallet.frozen}", _thawing(wallet))] if wallet.frozen else []
         everywhere = wallet.frozen_everywhere
         if everywhere is not None and everywhere.not_heard_of:
             rows.append(
@@ -288,7 +301,7 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = (), upgraded:
         scope = f", wallet {policy.wallet}" if policy.wallet else ""
         rows.append(f"  policy {policy.digest[:16]} in force, version {policy.version}{scope}")
     if not facts.policies:
-        rows.append(alarm("  NO POLICY in force: everything is refused (assent policy set FILE)"))
+        rows.append(alarm("  NO POLICY in force: everything is refused", "run `assent policy set FILE`"))
     rows.append(row(f"  waiting for you: {facts.pending} (assent pending)", is_warning=facts.pending))
     open_changes = sum(
         change.state in {ChangeState.PENDING, ChangeState.CONSENTED} for change in facts.policy_changes
@@ -306,7 +319,11 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = (), upgraded:
         rows.append(warning(f"  ended by the upgrade, and not proposed again: {upgraded} (assent pending)"))
     rows += [warning(f"  {facts.clocks_say}")] if facts.clocks_say else []
     rows += [f"  {name}: {one_line(str(section))}" for name, section in (facts.features or {}).items()]
-    rows += [alarm(f"  RESTART NEEDED: {facts.missing_code}")] if facts.missing_code else []
+    if facts.missing_code:
+        rows.append(alarm(f"  RESTART NEEDED: {facts.missing_code}", "run `assent stop` and `assent run`"))
+    for raised in plain_alarms(facts.heads.alarms):
+        if not raised.code.startswith(("rollback", "peer-", "chain-")):  # those have lines of their own
+            rows.append(alarm(f"  ALARM: {what_happened(raised)}", raised.do))
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
     if facts.behind:
         names = ", ".join(facts.behind)
@@ -316,6 +333,12 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = (), upgraded:
     if facts.clock_in_doubt and not facts.clock_off_ms:
         rows.append(warning("  the clock is in doubt: no budget is given back before `assent clock confirm`"))
     return rows + _message_lines(facts)
+
+
+def _thawing(wallet: NodeWallet) -> str:
+    if wallet.frozen_by_owner or wallet.frozen_by_rule:
+        return f"once the danger is over, run `assent thaw --wallet {wallet.name}`"
+    return "that ends by itself; if coins are in danger, see `assent pages stolen-device`"
 
 
 def _proposal_line(proposal: PayeeProposed) -> str:
@@ -355,14 +378,15 @@ def _chain_lines(facts: NodeStatus) -> list[str]:
     """Format the state of the node's own chain backend, if it has one."""
     chain, trouble = facts.chain, facts.chain_trouble
     rows = [] if chain is None or chain.fault else [f"  the chain: block {chain.height:_}, by {chain.where}"]
-    rows += [alarm(f"  the chain: NOT BELIEVED ({chain.fault})")] if chain is not None and chain.fault else []
-    return rows + ([alarm(f"  the chain: CANNOT BE ASKED: {trouble}")] if trouble else [])
+    do = Alarm.of("chain-away", facts.name).do
+    rows += [alarm(f"  the chain: NOT BELIEVED ({chain.fault})", do)] if chain and chain.fault else []
+    return rows + ([alarm(f"  the chain: CANNOT BE ASKED: {trouble}", do)] if trouble else [])
 
 
 def _store_line(store: StoreShown) -> str:
     lead = f"  state store {store.where}:"
     if store.finding is not None:
-        return alarm(f"{lead} NOT FOLLOWED: {store.finding.text}")
+        return alarm(f"{lead} NOT FOLLOWED: {store.finding.text}", "`assent store check` shows more")
     lag = f"{store.behind} records behind" if store.behind else "holds everything"
     if store.trouble:
         return warning(f"{lead} UNREACHABLE, {lag}: {store.trouble}")

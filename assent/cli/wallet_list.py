@@ -32,7 +32,7 @@ def wallets(call: Call) -> None:
 def _row(wallet: WalletShown) -> str:
     scheme = wallet.scheme.partition(" ")[0]
     leaves = f"; leaves: {', '.join(wallet.leaves)}" if wallet.leaves else ""
-    shares = f"; share epoch {wallet.share_epoch}" if wallet.share_epoch > 1 else ""
+    shares = f"; share version {wallet.share_epoch}" if wallet.share_epoch > 1 else ""
     if isinstance(wallet, NodeWallet) and wallet.is_resharing:
         shares += "; new shares are unfinished (see `assent member list`)"
     state = f"{wallet.stage}{leaves}{shares}"

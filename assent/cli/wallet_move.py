@@ -37,7 +37,7 @@ def _flag(name: str, about: str) -> _Decorator:
 @passphrase_options
 @_text("--wallet", "NAME", "Wallet to move (default: the one moved before, or the only one).")
 @_names("--exclude", "NAME", "Give this node, co-signer or heir no key of the successor, as after its theft")
-@_names("--include", "NODE", "Give this further node of the roster a key of the successor")
+@_names("--include", "NODE", "Give this further node of the cluster a key of the successor")
 @_text("--name", None, "Name of the successor (default: savings-2 for savings).")
 @click.option(
     "--scheme",

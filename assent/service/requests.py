@@ -305,7 +305,7 @@ class _Link:
             code, reason = (
                 (
                     "unknown-device",
-                    "does not know this device; is the roster the same, or was the device removed?",
+                    "does not know this device; is it of another cluster, or was it removed?",
                 )
                 if is_refused
                 else ("coordinator-unreachable", "cannot be reached; open payments wait for it")

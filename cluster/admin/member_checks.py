@@ -47,7 +47,7 @@ def member_named(shown: MembersShown, name: str) -> MemberShown:
     if any(former.name == name for former in shown.former):
         raise UsageError(f"{name} has already been removed", code="member-removed")
     raise UsageError(
-        f"the roster has no member {name}; `assent member list` shows them", code="unknown-member"
+        f"the cluster has no member {name}; `assent member list` shows them", code="unknown-member"
     )
 
 

@@ -8,8 +8,8 @@ from cluster.admin.end_replies import ChangeEnd
 from cluster.admin.resharing_replies import NodeChange, ResharingShown
 
 SPLIT_ADVICE = (
-    "a node may be stolen, and each side ignores the other's removals; suspend any stolen device at every node, "
-    "and move the coins to a new cluster"
+    "a node may be stolen, and each side ignores the other's removals; run `assent member suspend NAME` for any "
+    "stolen device at every node, and move the coins to a new cluster"
 )
 """What to do once two rival epochs are final."""
 

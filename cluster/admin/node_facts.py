@@ -167,7 +167,7 @@ def _quarantine(node: Node) -> Quarantined | None:
     record = node.heads.quarantine
     if record is None:
         return None
-    seen_by = "the anchor" if record.by == NO_ID else node.roster.name_of(record.by)
+    seen_by = "the guard file" if record.by == NO_ID else node.roster.name_of(record.by)
     return Quarantined(record.at_ms, record.height, record.seen_height, record.seen_lineage, seen_by)
 
 
@@ -175,9 +175,7 @@ def _peer(node: Node, identity: bytes, peer: Peer, now: Now) -> PeerShown:
     beat, doubt = peer.beat, "" if peer.doubt is None else peer.doubt.code
     heard_s = None if peer.fresh_ms is None else (now.monotonic_ms - peer.fresh_ms) // 1000
     was_restored = doubt == ROLLED_BACK or any(statement.lineage for statement in peer.lives.statements)
-    was_restored &= (
-        identity not in node.members.roster_store.history.removed
-    )  # its successor may have the same name
+    was_restored &= identity not in node.members.roster_store.history.removed  # a successor may have its name
     shown = PeerShown(node.roster.name_of(identity), heard_s, peer.hidden, doubt, was_restored=was_restored)
     if beat is None:
         return shown
@@ -195,22 +193,22 @@ def _peer(node: Node, identity: bytes, peer: Peer, now: Now) -> PeerShown:
 
 
 def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
-    heads, name_of, show_command = node.heads, node.roster.name_of, "assent quarantine show"
+    heads, name_of = node.heads, node.roster.name_of
     if heads.quarantine is not None:
-        yield Alarm(ROLLBACK, name_of(node.me), show_command)
+        yield Alarm.of(ROLLBACK, name_of(node.me))
     elif not heads.settled:
-        yield Alarm(UNPROVEN, name_of(node.me), show_command)
+        yield Alarm.of(UNPROVEN, name_of(node.me))
     for identity, peer in node.beats.peers.items():
         if peer.doubt is not None:
-            yield Alarm(peer.doubt.code, name_of(identity), show_command)
+            yield Alarm.of(peer.doubt.code, name_of(identity))
         if peer.hidden:
-            yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
+            yield Alarm.of(PEER_HIDDEN, name_of(identity))
     if node.members.roster_store.history.split is not None:
         yield Alarm("roster-split", name_of(node.me), SPLIT_ADVICE)
     if missed := next((it for it in restored_holds(node, now) if it.kind is HoldKind.POLICY), None):
         yield Alarm(POLICY_OUTDATED, name_of(node.me), f"{missed.text}; {missed.do}")
     for code in node.chain.alarms(now.wall_ms):
-        yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
+        yield Alarm.of(code, name_of(node.me))
     if all(entry.identity in node.members.sync.gate.refused for entry in node.roster.coordinators):
         first = node.roster.coordinators[0]
         yield Alarm("version-mismatch", first.name, node.members.sync.gate.text(first.identity))

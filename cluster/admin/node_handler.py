@@ -247,7 +247,7 @@ class NodeHandler(VerbTable):
         peers.sort(key=lambda key: key not in doubted)
         if request.peer and not peers:
             raise UsageError(
-                f"the roster has no node {request.peer}; `assent quarantine show` lists the peers",
+                f"the cluster has no node {request.peer}; `assent quarantine show` lists the peers",
                 code="unknown-node",
             )
         step = self._run(QuarantineEnded(peers[0]) if request.peer else QuarantineEnded(), now, entropy)

@@ -38,7 +38,8 @@ _HOLDS = {
         "them first (`assent channel close`), empty the wallet, and make another with `assent channel setup`"
     ),
     "unfit": (
-        "{node} can join channel wallet {wallet} only as a computer that stays on, with an anchor and a chain backend; "
+        "{node} can join channel wallet {wallet} only as a computer that stays on, with a guard file and a chain "
+        "backend; "
         "there, run `assent chain use URL --node` with --now if it has none, and otherwise see `assent doctor`"
     ),
     "locked": "unlock {node}, so that it can do its part",
@@ -55,7 +56,7 @@ def for_hold(hold: str, wallet: str, node: str) -> Iterator[str]:
 def for_restored(node: str) -> str:
     """Return what to do before a change that deals to a node which may have lost records."""
     return (
-        f"{node} was recovered, or a quarantine was ended there. If it lost records, it can receive no share, and "
+        f"{node} was recovered, or went on from an old copy. If it lost records, it can receive no share, and "
         f"this change CANNOT FINISH. First run `assent member replace {node} --new-words` there, naming any lost node "
         "too, with --lost; replace a phone with `--lost --phone`"
     )

@@ -143,7 +143,7 @@ class Sessions:
 
     def _client(self) -> Identity:
         if self.client is None:
-            raise AuthenticationError("this device has no client in the roster", code="no-client-on-device")
+            raise AuthenticationError("this device has no client in the cluster", code="no-client-on-device")
         return self.client
 
 

@@ -116,12 +116,33 @@ class PeerShown(Struct, frozen=True, omit_defaults=True):
     """True if it has signed that its log began anew, as after a recovery, or if it was caught with an old log."""
 
 
+_NEXT_STEPS = {
+    "rollback": "make the checks in `assent pages a-restored-disk`, and then run `assent quarantine end`",
+    "rollback-unproven": "start and connect the other nodes, or end the wait with `assent quarantine end`",
+    "peer-rolled-back": "once its owner has followed `assent pages a-restored-disk`, run "
+    "`assent quarantine end --peer {name}` on each other node",
+    "peer-two-lives": "erase all copies of it but one, and then run "
+    "`assent quarantine end --peer {name}` on each other node",
+    "peer-hidden": "unless it is off on purpose, run `assent run` there, or open its app",
+    "peer-frozen": "`assent status` there, or its app, says who froze it and how that ends",
+    "spent-unheard": "look in `assent history`, and if nobody meant that, run `assent freeze --everywhere` now",
+}
+_CHAIN_STEP = (
+    "run `assent chain test`, and repair the backend or choose another with `assent chain use URL --node`"
+)
+
+
 class Alarm(Struct, frozen=True):
     """An alarm, with its code, the name of the node concerned (`about`) and advice for the owner (`do`)."""
 
     code: str
     about: str
     do: str
+
+    @classmethod
+    def of(cls, code: str, about: str) -> Alarm:
+        """Return an alarm about a node's records, a peer or the chain, with its next step."""
+        return cls(code, about, _NEXT_STEPS.get(code, _CHAIN_STEP).format(name=about))
 
 
 class RestoredHold(Struct, frozen=True):

@@ -111,7 +111,7 @@ def _news_of_shares(file: Path, backup: Backup) -> str:
     if backup.sharing:
         state = "final" if backup.sharing.final else "not final yet"
         return (
-            f"the backup {file} now has share epoch {backup.sharing.epoch} ({state}); copy it off this device, "
+            f"the backup {file} now has share version {backup.sharing.epoch} ({state}); copy it off this device, "
             "since earlier copies restore only earlier shares"
         )
     return f"the backup {file} was updated; copy it again, to replace the copies that you made earlier"

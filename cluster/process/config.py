@@ -168,7 +168,7 @@ def write_config(config: Config) -> bytes:
         ]
     if config.coordinators:
         lines += [
-            "# Current endpoints of coordinators that have moved since the roster was made.",
+            "# Current endpoints of coordinators that have moved since they joined.",
             "coordinators:",
         ]
         lines += [f"  {name}: {endpoint}" for name, endpoint in config.coordinators.items()]

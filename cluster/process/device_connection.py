@@ -215,7 +215,7 @@ class _Connection:
             connected = connected or any(endpoint.connected() for endpoint in endpoints)
             if all(endpoint.state is LinkState.REFUSED for endpoint in endpoints):
                 raise AuthenticationError(
-                    f"{self.where} does not know this device; is the roster the same, or was the device removed?",
+                    f"{self.where} does not know this device; is it of another cluster, or was it removed?",
                     code="unknown-device",
                 )
             waited_s = self._clock_s() - started
@@ -454,10 +454,11 @@ def _coordinators(party: Party, name: str) -> list[CoordinatorEntry]:
     entries = party.coordinators
     if not entries:  # rival changes have each removed one
         raise PeerError(
-            "the roster has no coordinator left; add one with `assent member add`", code="unknown-coordinator"
+            "the cluster has no coordinator left; add one with `assent member add`",
+            code="unknown-coordinator",
         )
     if name and name not in {entry.name for entry in entries}:
-        raise PeerError(f"no coordinator {name} in the roster", code="unknown-coordinator")
+        raise PeerError(f"no coordinator {name} in the cluster", code="unknown-coordinator")
     return sorted(entries, key=lambda entry: entry.name != name)
 
 

@@ -133,7 +133,7 @@ class Party:
             raise Waiting("this device is not a member yet; `assent join` says more", code="member-pending")
         if self.roster is None:
             raise StateError(
-                "no roster has been accepted yet; run `assent roster accept FILE`", code="no-roster"
+                "this device is in no cluster yet; run `assent roster accept FILE`", code="no-roster"
             )
         return self.roster
 
@@ -166,7 +166,7 @@ class Party:
                 own_entry(self.roster, self.part)
         except (RosterError, ValueError) as error:
             raise StateError(
-                f"{self.datadir.database}: the stored roster is invalid ({error})", code="invalid-roster"
+                f"{self.datadir.database}: the stored member list is invalid ({error})", code="invalid-roster"
             ) from None
 
     @property
@@ -180,7 +180,7 @@ class Party:
         unknown = moved.keys() - {entry.name for entry in (*entries, *roster.former)}
         if unknown:
             raise ConfigError(
-                f"{self.datadir.config_file}: coordinators: {min(unknown)} is not a coordinator in the roster "
+                f"{self.datadir.config_file}: coordinators: {min(unknown)} is not a coordinator in the cluster "
                 f"({', '.join(entry.name for entry in entries)})",
                 code="unknown-coordinator",
             )

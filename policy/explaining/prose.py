@@ -169,7 +169,7 @@ def _always(profile: Profile) -> list[Sentence]:
         sentences.append(Sentence("Every spend", profile.swaps.line, text))
     if profile.intents is not None:
         who = listed(sorted(profile.intents.devices), "or")
-        by = f"by {who}" if who else "by a client in the roster"
+        by = f"by {who}" if who else "by a client in the cluster"
         text = f"It needs a matching, unused intent, signed beforehand {by}."
         sentences.append(Sentence("Every spend", profile.intents.line, text))
     return sentences

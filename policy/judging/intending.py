@@ -36,7 +36,7 @@ def intent_device(profile: Profile, facts: Facts) -> Findings:
         return
     rule, signed = pair
     if not signed.device:
-        yield Finding(rule.line, "the intent is not signed by a client in the roster")
+        yield Finding(rule.line, "the intent is not signed by a client in the cluster")
     elif rule.devices and signed.device not in rule.devices:
         named = ", ".join(sorted(rule.devices))
         yield Finding(rule.line, f"the intent is signed by {shown(signed.device)}; allowed devices: {named}")

@@ -118,21 +118,21 @@ def _clients(profile: Profile, roster: Names) -> Iterator[Remark]:
                 yield Remark.warning(
                     clause.line,
                     path,
-                    f"`{name}` is not in the roster",
+                    f"`{name}` is not in the cluster",
                     _choose(known, "clients or roles"),
                 )
     if (section := profile.channels) is not None:
         loops = "loop_out.started_by", section.loop_out.started_by if section.loop_out else None
         for key, listed in (("opened_by", section.opened_by), ("closed_by", section.closed_by), loops):
             for name in sorted((listed or frozenset()) - roster.clients):
-                text = f"the roster has no client `{name}`"
+                text = f"the cluster has no client `{name}`"
                 yield Remark.warning(
                     section.line, f"channels.{key}", text, _choose(roster.clients, "clients")
                 )
     if profile.intents is not None:
         for name in sorted(profile.intents.devices - roster.clients):
             yield Remark.warning(
-                profile.intents.line, "intents.from", f"the roster has no client `{name}`",
+                profile.intents.line, "intents.from", f"the cluster has no client `{name}`",
                 f"add it with `assent member add {name} --as client`, or {_choose(roster.clients, 'clients')}",
             )  # fmt: skip
 
@@ -159,7 +159,9 @@ def _people(profile: Profile, roster: Names) -> Iterator[Remark]:
 def _approvers(ask: Ask, line: int, path: str, roster: Names) -> Iterator[Remark]:
     yield from _enough(ask.people, line, f"{path}.people", roster)
     if roster.approvers is not None and roster.approvers < ask.distinct:
-        text = f"can never be met: {ask.distinct} approvers are needed, and the roster has {roster.approvers}"
+        text = (
+            f"can never be met: {ask.distinct} approvers are needed, and the cluster has {roster.approvers}"
+        )
         yield Remark.error(
             line, f"{path}.distinct", text, "add one with `assent member add NAME --as person`"
         )
@@ -171,7 +173,7 @@ def _enough(people: People, line: int, path: str, roster: Names) -> Iterator[Rem
         if have < count:
             yield Remark.error(
                 line, path,
-                f"can never be met: it needs {counted(count, 'person')} of role {role}, and the roster has {have}",
+                f"can never be met: it needs {counted(count, 'person')} of role {role}, and the cluster has {have}",
                 _add(role, roster),
             )  # fmt: skip
 
@@ -203,7 +205,7 @@ def _add(role: str, roster: Names) -> str:
 
 def _choose(known: frozenset[str], what: str) -> str:
     return (
-        f"use {what} from the roster: {', '.join(sorted(known))}"
+        f"use {what} from the cluster: {', '.join(sorted(known))}"
         if known
-        else f"the roster has no {what} yet"
+        else f"the cluster has no {what} yet"
     )

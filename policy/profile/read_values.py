@@ -117,7 +117,7 @@ def one_or_more(node: Node, hint: str) -> tuple[Node, ...]:
 
 def read_who(node: Node) -> str:
     """Parse the roster name or role of a client, an approver or a node."""
-    hint = "write a name or role from the roster: lower-case letters, digits and -"
+    hint = "write a name or role from the cluster: lower-case letters, digits and -"
     name = need_text(node, hint)
     if not WHO.fullmatch(name):
         raise ProfileError(node.line, node.path, f"`{shown(name, 40)}` is not a name; {hint}")

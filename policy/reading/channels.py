@@ -95,7 +95,7 @@ def _payments(node: Node | None) -> PaymentLimits:
 
 
 def _dealers(node: Node) -> tuple[tuple[str, int], ...]:
-    hint = "write each dealer's roster name with its cap, such as `{laptop: 0.5btc}`"
+    hint = "write each dealer's name with its cap, such as `{laptop: 0.5btc}`"
     if not isinstance(node, Mapping):
         raise ProfileError(node.line, node.path, f"is {kind_of(node)}; {hint}")
     if not 0 < len(node.entries) <= MAX_DEALERS:

@@ -124,7 +124,7 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
     put_back(cluster, "home", tmp_path / "saved")
     cluster.start("home")
     kept = cast("dict[str, object]", heads(cluster, "home")["quarantine"])
-    assert kept["seen_by"] == "the anchor"
+    assert kept["seen_by"] == "the guard file"
     assert cast("int", kept["records_seen"]) >= newest
     cluster.stop("home")
     anchor.write_bytes(altered(anchor.read_bytes(), -1))

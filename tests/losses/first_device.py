@@ -134,7 +134,7 @@ def _at_signer(owners: Owners, take: str, answer: str, export: str) -> None:
     [signer] = owners.air_gapped
     owners.types(take, signer)
     at = owners.begins(answer, signer)
-    if at.see(r"(do you approve.*: )|epoch \d+ \(")[1]:
+    if at.see(r"(do you approve.*: )|version \d+ \(")[1]:
         at.type("yes")
     assert at.end() == 0, at.screen
     assert at.screen.count(LIMIT) == at.answers and "approve it again" not in at.screen, at.screen

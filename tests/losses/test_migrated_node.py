@@ -14,7 +14,7 @@ from losses.restoring import restore_device
 from losses.routines import past_spares, pay
 from losses.set_ups import SHOP, Made, SetUp
 
-WARNING = "was recovered, or a quarantine was ended there"
+WARNING = "was recovered, or went on from an old copy"
 
 
 def test_a_migrated_node_keeps_its_log_and_budgets_and_signs(

@@ -90,7 +90,7 @@ class BackupShares(Event, frozen=True):
             "final" if shares.final else "a change of nodes is unfinished, so make a new copy once it is done"
         )
         return (
-            f"This backup of wallet {self.wallet} has share epoch {shares.epoch}: {shares.threshold} of "
+            f"This backup of wallet {self.wallet} has share version {shares.epoch}: {shares.threshold} of "
             f"{', '.join(shares.holders)} ({'outdated' if self.is_outdated else state})."
         )
 
@@ -348,7 +348,7 @@ def _give_approver(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, p
 def _check_roster(party: Party, copy: Backup, wallet: Wallet) -> None:
     if copy.roster != party.roster_exact:
         raise ConfigError(
-            f"wallet {wallet.charter.name} belongs to another roster than this device",
+            f"wallet {wallet.charter.name} belongs to another cluster than this device",
             code="backup-wrong-roster",
         )
 

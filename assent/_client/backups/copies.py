@@ -92,7 +92,7 @@ def has_policies_outside(datadir: DataDir, wallet_id: str, notes: Sequence[Signe
 def old_shares_warning(name: str, holders: Holders) -> tuple[str, str]:
     """Return what is missing while `has_shares_outside` is False for the wallet `name`, and what to do."""
     return (
-        f"the verified copy of wallet {name}'s backup lacks the present shares (share epoch {holders.number})",
+        f"the verified copy of wallet {name}'s backup lacks the present shares (share version {holders.number})",
         f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run `assent backup check FILE`",
     )
 

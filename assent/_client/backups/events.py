@@ -40,7 +40,7 @@ class CopyOutdated(Event, frozen=True):
     def describe(self) -> str:
         """Return the advice to make the copy again."""
         return (
-            f"{self.file} restores the shares, but lacks a change of members (it has epoch {self.epoch}, and this "
+            f"{self.file} restores the shares, but lacks a change of members (it has version {self.epoch}, and this "
             f"device {self.current_epoch}); make a new copy with `assent backup show`"
         )
 
@@ -99,7 +99,7 @@ class CopyHasOldShares(Event, frozen=True):
     def describe(self) -> str:
         """Return the advice to make the copy again."""
         return (
-            f"{self.file} restores only earlier shares (it has share epoch {self.share_epoch}, and this device "
+            f"{self.file} restores only earlier shares (it has share version {self.share_epoch}, and this device "
             f"{self.current_share_epoch}), and none of a node that joined since; if it is a scan, add the "
             "ASSENT1/LINKS codes, or else make a new copy with `assent backup show`"
         )

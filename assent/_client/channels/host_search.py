@@ -31,7 +31,7 @@ def host_of(wallet: Wallet, roster: Roster, change: HostChange | None = None) ->
     """Return the host that `change` names, or else the charter's. Raise PeerError if it has left the roster."""
     if (host := _entry(wallet, roster, change)) is None:
         raise PeerError(
-            f"the host of wallet {wallet.charter.name} has left the roster; name another coordinator with "
+            f"the host of wallet {wallet.charter.name} has left the cluster; name another coordinator with "
             "`assent channel host NAME`, or close the channels with `assent channel close ID --force`, "
             f"{UNLESS_RESTORED}",
             code="channel-host-gone",

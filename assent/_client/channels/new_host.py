@@ -123,7 +123,7 @@ def _coordinator(roster: Roster, name: str) -> CoordinatorEntry:
             return entry
     names = ", ".join(entry.name for entry in roster.coordinators)
     raise UsageError(
-        f"{one_line(name[:40])} is not a coordinator of the roster ({names}); add one with `assent member add`",
+        f"{one_line(name[:40])} is not a coordinator of the cluster ({names}); add one with `assent member add`",
         code="unknown-coordinator",
     )
 

@@ -30,7 +30,7 @@ _MIN_MEMBERS = 3
 
 _ADVICE = {
     "channel-device": "a phone or an air-gapped signer cannot be a member, so name other nodes with --members",
-    "channel-no-anchor": "each member needs an anchor, so add one as `assent doctor` there says, and restart twice",
+    "channel-no-anchor": "each member needs a guard file, so add one as `assent doctor` there says, and restart twice",
     "channel-no-backend": "a member cannot see the chain, so run "
     "`assent chain use URL --node` there and restart it; then run this command again",
     "channel-few-backends": "more members than may be hostile need a chain backend, so run `assent chain use URL "
@@ -121,7 +121,7 @@ def _host(roster: Roster, name: str) -> CoordinatorEntry:
             return entry
     names = ", ".join(entry.name for entry in roster.coordinators)
     raise UsageError(
-        f"--host: {one_line(name[:40])} is not a coordinator of the roster ({names})",
+        f"--host: {one_line(name[:40])} is not a coordinator of the cluster ({names})",
         code="unknown-coordinator",
     )
 

@@ -35,7 +35,7 @@ _CAUSES = {
     HoldReason.UNRECORDED_SPEND: "seems to be an old copy, since a block has a spend of its own that it lacks",
     HoldReason.UNRECORDED_REQUEST: "seems to be an old copy, since its key has signed a request that it lacks",
     HoldReason.UNRECORDED_STOP: "seems to be an old copy, since it lacks a revocation or withdrawal of its own",
-    HoldReason.NODE_QUARANTINED: "may be an old copy, since the node beside it went into quarantine",
+    HoldReason.NODE_QUARANTINED: "may be an old copy, since the node beside it was one",
     HoldReason.STOLEN: "has taken a new key after a theft",
     HoldReason.STORE_LEFT: "has gone on without its state store",
     HoldReason.SET_ASIDE: "has taken a log from its state store that lacks some of what was done",

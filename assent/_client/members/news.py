@@ -62,7 +62,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         yield News("member-suspended", text, "`assent member resume` ends that")
     if shown.unacknowledged != shown.bound_to_rival:
         text = (
-            f"no acknowledgement of epoch {shown.epoch} has reached this device from "
+            f"no acknowledgement of the present members has reached this device from "
             f"{unacknowledged_names(shown)}, which may still obey removed members"
         )
         # A client's copy of the acknowledgements is only as new as its last exchange with a coordinator.
@@ -87,10 +87,10 @@ def _unanswered_signer(name: str) -> News:
 def rival_news(shown: MembersShown) -> Iterator[News]:
     """Yield the alarm for two final rivals, and name the nodes that have acknowledged a rival which lost."""
     if shown.split:
-        yield News("roster-split", "CONFLICT: two rival epochs of the roster are both final", SPLIT_ADVICE)
+        yield News("roster-split", "CONFLICT: two rival lists of members are both final", SPLIT_ADVICE)
     if shown.bound_to_rival:
         names = ", ".join(shown.bound_to_rival)
-        text = f"epoch {shown.epoch} cannot become final, because {names} acknowledged a rival first"
+        text = f"the present list of members cannot become final, because {names} acknowledged a rival first"
         advice = (
             "run `assent member acknowledge` there (on a phone, use Members, and on an air-gapped signer "
             "`assent offline acknowledge`)"

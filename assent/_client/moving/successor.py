@@ -117,7 +117,7 @@ def _check_names(roster: Roster, old: Charter, wishes: Wishes) -> None:
     holders = {*nodes, *participant_names(old, roster)}
     if unknown := [name for name in wishes.include if name not in nodes] + sorted(wishes.exclude - holders):
         raise UsageError(
-            f"{unknown[0]} is not a node of the roster ({', '.join(nodes)})", code="unknown-node"
+            f"{unknown[0]} is not a node of the cluster ({', '.join(nodes)})", code="unknown-node"
         )
     if both := wishes.exclude.intersection(wishes.include):
         raise UsageError(f"{min(both)} cannot be both included and excluded", code="conflicting-options")

@@ -305,7 +305,7 @@ def _select_nodes(roster: Roster, names: Sequence[str]) -> tuple[NodeEntry, ...]
     for name in names:
         if name not in nodes:
             raise UsageError(
-                f"--members: {name} is not a node of the roster ({', '.join(nodes)})", code="unknown-node"
+                f"--members: {name} is not a node of the cluster ({', '.join(nodes)})", code="unknown-node"
             )
     if len(set(names)) != len(names):
         raise UsageError("--members: duplicate name; list each node once", code="duplicate-name")

@@ -68,7 +68,7 @@ def rescue_coordinator_of(text: str, roster: Roster, option: str) -> Coordinator
     member = next((entry for entry in (*roster.nodes, *roster.clients) if entry.name == name), None)
     if member is None or not endpoint:
         raise UsageError(
-            f"{option} {text[:80]}: write NAME=tcp://HOST:PORT, where NAME is a node or client of the roster",
+            f"{option} {text[:80]}: write NAME=tcp://HOST:PORT, where NAME is a node or client of the cluster",
             code="invalid-rescue-address",
         )
     return CoordinatorEntry(name, member.identity, member.transport, check_endpoint(endpoint))

@@ -287,7 +287,7 @@ def sign_without_coordinator(
     keys = unlock(datadir).keys(config.network)
     identity = read_own_part(datadir, config).identity
     if keys.identity().public != identity or not roster.standing(identity).may_act:
-        raise ConfigError(f"{datadir.path}: this device is not in the wallet's roster", code="not-in-roster")
+        raise ConfigError(f"{datadir.path}: this device is not in the wallet's cluster", code="not-in-roster")
     nodes = _node_names(wallet, roster)
     with RescueConnection(rescued.backup, roster, wallet, keys, listen) as connection:
         links = [""] if phones is None else _open_gateway(connection, phones, keys)

@@ -16,7 +16,7 @@ REMEDIES = {
     "restart-needed": "restart-needed: {nodes} could not load the code that this wallet needs; restart {nodes}",
     UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
     "start the other nodes, or {end_wait}, which counts its budgets as used up "
-    "(an anchor avoids this wait)",
+    "(a guard file avoids this wait)",
     "foreign-input": "foreign-input: if the address belongs to this wallet, it is beyond that machine's gap limit; "
     "run `assent address --used N` on the nodes that are computers, and the coordinators will follow",
     NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "

@@ -1,4 +1,4 @@
-"""Which of a node's alarms people are told of, on a phone and through `notify`."""
+"""Which of a node's alarms people are told of, and in which words."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from cluster.admin.status_replies import Alarm
 
-__all__ = ["alarm_text", "is_often_brief", "worth_telling"]
+__all__ = ["alarm_text", "is_often_brief", "plain_alarms", "what_happened", "worth_telling"]
 
 _HAPPENED = {
-    "spent-unheard": "has seen coins spent without a request; if nobody meant that, run `assent freeze` now",
+    "spent-unheard": "has seen coins spent without a request",
     "rollback": "runs from an old copy of its data, and signs nothing",
     "rollback-unproven": "signs nothing until its peers confirm that its data is the latest",
     "peer-rolled-back": "runs from an old copy of its data, so the others do not sign with it",
@@ -30,17 +30,29 @@ def worth_telling(alarms: Iterable[Alarm]) -> list[Alarm]:
     return [a for a in alarms if a.code != "peer-hidden" and not a.code.startswith("channel-")]
 
 
+def plain_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
+    """Return the alarms that `status` and `doctor` do not find among their checks of members, policies and oracles."""
+    checked = ("roster-split", "version-mismatch", "restart-needed", "policy-", "oracle-")
+    return [alarm for alarm in worth_telling(alarms) if not alarm.code.startswith(checked)]
+
+
 def is_often_brief(alarm: Alarm) -> bool:
     """Return True if an ordinary restart or a new block can raise this alarm for some seconds."""
     return alarm.code in {"rollback-unproven", "chain-split"}
 
 
+def what_happened(alarm: Alarm) -> str:
+    """Return what an alarm means, with its code."""
+    is_view = alarm.code.startswith("policy-chain-")
+    other = "has no fresh view of the chain, so rules that need the chain wait" if is_view else "has an alarm"
+    return f"{alarm.about} {_HAPPENED.get(alarm.code, other)} ({alarm.code})"
+
+
 def alarm_text(alarm: Alarm) -> str:
     """Return a sentence about an alarm, which has no amount and no address."""
-    # Only a peer can be a phone. The other alarms are about the node beside this service.
-    in_app = " (on a phone, open the app)" if alarm.code.startswith("peer-") else ""
-    if alarm.code.startswith("policy-chain-"):
-        what = f"has no fresh view of the chain ({alarm.code}), so rules that need the chain wait"
-    elif (what := _HAPPENED.get(alarm.code, "")) == "":
-        return f"There is an alarm about {alarm.about} ({alarm.code}). For details, run there: assent doctor{in_app}"
-    return f"Node {alarm.about} {what}. For details, run there: assent doctor{in_app}"
+    step = "For details, run there: assent doctor"
+    if alarm.code.startswith("peer-"):  # only a peer can be a phone
+        step = f"To do: {Alarm.of(alarm.code, alarm.about).do} (on a phone, open the app)"
+    elif alarm.code == "spent-unheard":
+        step = f"To do: {Alarm.of(alarm.code, alarm.about).do}"
+    return f"Node {what_happened(alarm)}. {step}"

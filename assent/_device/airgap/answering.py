@@ -183,9 +183,7 @@ def _enter_roster(party: Party, bundle: SignedMessage, progress: Progress) -> No
         roster_store = pending.plan.roster_store(party.part.identity)
         follow_links(bundle, roster_store, roster_store.apply)
         if enter_roster(party, pending, roster_store):
-            progress(
-                NodeNotice(f"this device is now a member, in epoch {roster_store.history.current.number}")
-            )
+            progress(NodeNotice("this device is now a member"))
             return
     raise still_pending(party.datadir)
 
@@ -206,7 +204,7 @@ def _follow_links(party: Party, bundle: SignedMessage, progress: Progress) -> No
     ):
         progress(
             NodeNotice(
-                f"members changed (epoch {epoch.number}): {'; '.join(lines(epoch.edits, roster_store))}"
+                f"members changed (version {epoch.number}): {'; '.join(lines(epoch.edits, roster_store))}"
             )
         )
 

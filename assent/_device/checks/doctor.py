@@ -26,6 +26,7 @@ from assent._client.hold.notices import held_wallets
 from assent._client.keeping import may_drive
 from assent._client.members.news import member_news, members_if_known, release_news
 from assent._client.settings.service_config import read_service_config, service_file
+from assent._client.status.node_alarms import is_often_brief, plain_alarms, what_happened
 from assent._device.channels.checks import (
     channel_problems,
     client_problems,
@@ -58,7 +59,7 @@ from assent._device.stores.client_store_checks import client_store_problems
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
-from cluster.admin.status_replies import NodeStatus
+from cluster.admin.status_replies import Heads, NodeStatus
 from cluster.errors import ClusterError, ConfigError
 from cluster.io.presence import exists, is_dir
 from cluster.io.storage.datadir import DataDir
@@ -68,11 +69,11 @@ from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
 from cluster.protocol.members.copies import newest_roster, open_backup
-from cluster.protocol.messages.states import Stage
+from cluster.protocol.messages.states import UNPROVEN, Stage
 from cluster.protocol.wallets.backup_channels import channels_in, rules_in
 from policy.linting.losses import single_losses
 
-__all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
+__all__ = ["Problem", "ProblemCode", "alarm_problems", "find_problems", "lacks_wallet"]
 
 CONNECT_S = 5.0
 """Seconds to wait for a freshly started node to connect to its coordinators."""
@@ -221,15 +222,13 @@ def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
         f"{datadir.config_file}, then run `assent stop` and `assent run` while the other devices are online"
     )
     if not config.anchor:
-        text = "no anchor: after a restart this node signs nothing until its peers answer"
+        text = "no guard file: after a restart this node signs nothing until its peers answer"
         yield Problem(ProblemCode.NO_ANCHOR, text, fix)
     elif not is_dir(Path(config.anchor).parent):
-        text = f"the disk that holds the anchor is missing: {config.anchor}"
+        text = f"the disk that holds the guard file is missing: {config.anchor}"
         yield Problem(ProblemCode.ANCHOR_MISSING, text, "attach and mount that disk")
     elif is_on_data_disk(config.anchor, datadir):
-        text = (
-            "the anchor is on the same disk as the node's data, so it cannot detect a rollback of that disk"
-        )
+        text = "the guard file is on the same disk as the node's data, so it cannot detect an old copy of it"
         yield Problem(ProblemCode.ANCHOR_ON_DATA_DISK, text, fix)
 
 
@@ -240,6 +239,7 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
         return
     status = _status_once_connected(node)
     yield from _check_links(node.datadir, status)
+    yield from alarm_problems(status.heads)
     if status.missing_code:
         fix = "run `assent stop` and `assent run`, or restart the service; if that does not help, install Assent again"
         yield Problem(ProblemCode.RESTART_NEEDED, status.missing_code, fix)
@@ -261,6 +261,14 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
     yield from _check_backups(node.datadir, status)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)
+
+
+def alarm_problems(heads: Heads) -> Iterator[Problem]:
+    """Yield a running node's alarms. One that a healthy wallet can have is a reminder."""
+    for alarm in plain_alarms(heads.alarms):
+        is_harmless = is_often_brief(alarm) or alarm.code in {"spent-unheard", "stop-lifted"}
+        if alarm.code != UNPROVEN or heads.waits_for:
+            yield (Reminder if is_harmless else Problem)(ProblemCode.ALARM, what_happened(alarm), alarm.do)
 
 
 def _clock_in_doubt(status: NodeStatus) -> Problem:

@@ -45,7 +45,7 @@ def _check_same_roster(party: Party, read: CheckedPlan) -> None:
     """Raise StateError if the party has stored a different roster, which cannot be replaced."""
     if party.roster_exact != read.plan.roster:
         raise StateError(
-            f"{party.datadir.path} already has a different roster; set up this device again in a new --datadir"
+            f"{party.datadir.path} already has other members; set up this device again in a new --datadir"
         )
 
 

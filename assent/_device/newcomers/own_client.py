@@ -77,7 +77,7 @@ def enable_client(
     entry = roster.client(seed.keys(roster.network).identity().public)
     if entry is None:
         raise StateError(
-            "the roster has no client for this computer; see `assent member add`", code="not-in-roster"
+            "the cluster has no client for this computer; see `assent member add`", code="not-in-roster"
         )
     own = replace(_client_config(config, entry.name), state_store=_own_store(config, seed))
     clear_half_made(target)

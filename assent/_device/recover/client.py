@@ -61,7 +61,7 @@ def recover_client(
     """
     if not backup_files and roster_file is None:
         raise UsageError(
-            "the roster is needed: pass --roster with any party's roster file, or --backup with a wallet's backup",
+            "the member list is needed: pass --roster with any member's file of it, or --backup with a wallet's backup",
             code="missing-option",
         )
     backups, history, roster = known_epochs(backup_files, roster_file, options.epoch)

@@ -49,6 +49,8 @@ __all__ = [
     "verified_part",
 ]
 
+_IF_JOINED_LATER = "if it joined later, use a newer backup, on paper with its LINKS codes"
+
 
 Sharings = Callable[[bytes], Sequence[str]]
 """Describes the epochs in which the node with this identity key has a share."""
@@ -111,7 +113,7 @@ def check_network(expected: str | None, roster: Roster) -> None:
     """Raise UsageError if the user named another network than the roster's."""
     if expected not in {None, roster.network}:
         raise UsageError(
-            f"--network is {expected}, but the roster is for {roster.network}", code="wrong-network"
+            f"--network is {expected}, but the wallet is for {roster.network}", code="wrong-network"
         )
 
 
@@ -126,7 +128,7 @@ def check_name(
             raise removed(roster, former.identity, sharings)
     names = ", ".join(entry.name for entry in entries) or "none"
     raise UsageError(
-        f"--name: the roster has no {role} {name} (it has: {names}); {_if_joined_later(roster)}",
+        f"--name: the cluster has no {role} {name} (it has: {names}); {_IF_JOINED_LATER}",
         code="not-in-roster",
     )
 
@@ -149,8 +151,8 @@ def entry_of_seed[E: Reachable](
     role, owner = roster.role_of(identity), roster.name_of(identity)
     if not role:
         raise ConfigError(
-            "this seed phrase belongs to no member in this backup or roster; check that both are of the same "
-            f"wallet, and {_if_joined_later(roster)}",
+            "this seed phrase belongs to no member in this file; check that both are of the same "
+            f"wallet, and {_IF_JOINED_LATER}",
             code="wrong-seed",
         )
     entry = next((entry for entry in entries if entry.identity == identity), None)
@@ -163,10 +165,6 @@ def entry_of_seed[E: Reachable](
     if not name:
         progress(MemberFound(role, owner))
     return entry
-
-
-def _if_joined_later(roster: Roster) -> str:
-    return f"if it joined after epoch {roster.epoch}, use a newer backup, on paper with its LINKS codes"
 
 
 def removed(roster: Roster, identity: bytes, sharings: Sharings | None = None) -> ConfigError:

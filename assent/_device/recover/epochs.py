@@ -52,7 +52,7 @@ def _until(history: History, number: int) -> History:
     """Return the history that ends with this roster epoch, and with the shares that were dealt for it."""
     if number > history.current.number:
         raise UsageError(
-            f"--epoch is {number}, but the newest epoch in these files is {history.current.number}",
+            f"--epoch is {number}, but the newest in these files is {history.current.number}",
             code="unknown-epoch",
         )
     line = {epoch.id for epoch in history.current.line() if epoch.number <= number}
@@ -90,7 +90,7 @@ def _in_epoch(history: History, read: Read) -> Read:
     backup, wallet = read
     if not all(member.identity in history.nodes for member in wallet.first_charter.members):
         raise ConfigError(
-            f"wallet {wallet.charter.name} was made after epoch {history.current.number}; leave out its backup",
+            f"wallet {wallet.charter.name} was made after --epoch {history.current.number}; leave out its backup",
             code="invalid-backup",
         )
     return with_history(backup, history), wallet_in(history, wallet)

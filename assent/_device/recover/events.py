@@ -83,9 +83,9 @@ class CompanionRestored(Event, frozen=True):
 
     def describe(self) -> str:
         """Return a message that names the coordinator or client that was restored with the node."""
-        restored = f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
+        restored = f"Also restored {self.role} {self.name}."
         stored = "If it had a state store, first run `assent store use WHERE --only client`."
-        return f"{restored}\n{stored}\n{RESUME_ADVICE}" if self.role == "client" else restored
+        return f"{restored} {stored}\n{RESUME_ADVICE}" if self.role == "client" else restored
 
 
 class StandbyRestored(Event, frozen=True):
@@ -144,9 +144,8 @@ class EpochRestored(Event, frozen=True):
     def describe(self) -> str:
         """Return the advice to compare the epoch with another owner, since a coordinator can hide newer ones."""
         return (
-            f"This node knows the members as of epoch {self.epoch}, and obeys any that were removed later until it "
-            "has caught up.\nStart it, and check that `assent roster show` prints the same epoch and fingerprints "
-            "here as on another owner's node,\nbefore you approve anything or end a quarantine."
+            "This node obeys removed members until it has caught up. Before you approve anything, start it, and check "
+            "that `assent roster show` prints the same here as on another owner's node."
         )
 
 
@@ -157,10 +156,8 @@ class NewWordsNeeded(Event, frozen=True):
 
     def describe(self) -> str:
         """Return the command that lets the node take part in a change of nodes again."""
-        return (
-            "This node pays and deals as before, but it can receive a new share only with a new seed phrase.\n"
-            f"Before you add, replace or remove a node, run `assent member replace {self.name} --new-words`."
-        )
+        command = f"assent member replace {self.name} --new-words"
+        return f"Before you add, replace or remove a node, give this one a new seed phrase: `{command}`."
 
 
 class ChannelsForgotten(Event, frozen=True):
@@ -186,7 +183,7 @@ class OtherSharings(Event, frozen=True):
         """Return the options that restore those shares."""
         lines = "".join(f"\n  {sharing}" for sharing in self.sharings)
         return (
-            "Shares of different epochs do not add up. If too few seed phrases of these holders are left, recover "
+            "Shares of different versions do not add up. If too few seed phrases of these holders are left, recover "
             f"every device again, into a new --datadir, with:{lines}"
         )
 
@@ -214,15 +211,11 @@ class RestoredFromBackups(Event, frozen=True):
     def describe(self) -> str:
         """Return a message that lists what a backup does not restore."""
         return (
-            "Restored the node's keys and shares. A backup does not contain the following:\n"
-            "  - a chain backend of your own that is not listed below: choose it again with `assent chain use`\n"
-            "  - past spending: every budget starts exhausted, and its window passes from when you confirm the date\n"
-            "  - used addresses: without --next-receive and --next-change, the node recognises the first 1,000; "
-            "`assent address --used N` extends that later\n"
-            "  - earlier requests, approvals and rejections: you will be asked again\n"
-            "  - freezes: if you had frozen a wallet here, run `assent freeze` again at once\n"
-            "  - the record log: it starts again from zero, which the coordinator can see\n"
-            "  - the anchor: the old one does not match the new record log"
+            "Restored the node's keys and shares. A backup has no history:\n"
+            "  - every budget starts used up, and you are asked again about requests that you have answered\n"
+            "  - if you had frozen a wallet here, run `assent freeze` again at once\n"
+            "  - if you have used more than 1,000 addresses, run `assent address --used N`\n"
+            "  - if your own chain backend is not listed below, choose it again with `assent chain use`"
         )
 
 
@@ -255,7 +248,7 @@ class AnchorSuggested(Event, frozen=True):
 
     def describe(self) -> str:
         """Return a message with the command that configures an anchor file (rollback detection)."""
-        return f"To keep an anchor on this disk, as `assent join` does, run: {self.command}"
+        return f"To keep a guard file on this disk, as `assent join` does, run: {self.command}"
 
 
 class MemberFound(Event, frozen=True):
@@ -299,8 +292,8 @@ class RestoredFromStore(Event, frozen=True):
             )
         if self.needs_peers:
             notes += [
-                "without an intact anchor, the node signs nothing until its peers confirm that no record is missing; "
-                "start them first, then this node",
+                "without an intact guard file, the node signs nothing until its peers confirm that no record is "
+                "missing; start them first, then this node",
                 "if records are missing or no peer is available, run `assent quarantine show`, then "
                 "`assent quarantine end`",
                 "missing suspensions come back from a coordinator; see `assent status` before you end it",

@@ -56,7 +56,6 @@ from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.features.pairing.restored_policies import note_records, notes_of, restorable
 from cluster.io.settings.user_files import read_user_file
-from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import Config
 from cluster.protocol.members.history import History
@@ -145,8 +144,13 @@ def recover_from_backups(
     _report_shares(backups, () if options.epoch else sharings(entry.identity), progress)
     progress(RestoredFromBackups())
     progress(settings_restored(settings, settings.suspended if settings else (), roster, companions))
+    progress(NewWordsNeeded(config.name))
+    progress(EpochRestored(history.current.number))
+    if anchor == config.anchor:  # otherwise it is where `assent start` had put it
+        report_anchor(config, datadir, progress)
+    if not config.anchor and (path := anchor_beside(datadir)):
+        progress(AnchorSuggested(anchor_command(path, datadir)))
     offer.report(datadir, progress)
-    _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     _report_other_wallets(history, entry.identity, backups, progress)
     return RecoveredNode(
@@ -209,11 +213,3 @@ def _report_other_wallets(history: History, me: bytes, backups: Sequence[Read], 
     held = (target.origin for target in history.current.targets.values() if me in target.holders)
     if others := sorted(origin.name for origin in held if origin.wallet_id not in restored):
         progress(OtherWallets(tuple(others)))
-
-
-def _report_next_steps(config: Config, datadir: DataDir, epoch: int, progress: Progress) -> None:
-    progress(NewWordsNeeded(config.name))
-    progress(EpochRestored(epoch))
-    report_anchor(config, datadir, progress)
-    if not config.anchor and (path := anchor_beside(datadir)):
-        progress(AnchorSuggested(anchor_command(path, datadir)))

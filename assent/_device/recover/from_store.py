@@ -305,14 +305,12 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[RosterStore, PublicPart]:
             raise removed(roster, identity)
         entry = roster.node(identity)
         if entry is None:
-            raise ConfigError(
-                "the roster in the state store has no node with this seed phrase", code="wrong-seed"
-            )
+            raise ConfigError("the state store has no node with this seed phrase", code="wrong-seed")
         part = part_of_entry(Config("node", entry.name, roster.network), seed, entry)
         own_entry(roster, part)
     except (RosterError, ValueError) as error:
         raise StateError(
-            f"the roster in the state store is invalid ({error})", code="invalid-roster"
+            f"the member list in the state store is invalid ({error})", code="invalid-roster"
         ) from None
     return roster_store, part
 
@@ -331,7 +329,7 @@ def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
         raise StateError(f"--anchor: {anchor.fault}", code="invalid-anchor")
     if anchor.head.height > store_head.height:
         raise StateError(
-            f"the state store is out of date: it has {store_head.height} records, but the anchor file counts "
+            f"the state store is out of date: it has {store_head.height} records, but the guard file counts "
             f"{anchor.head.height}; find a newer copy, or recover without --anchor and run `assent quarantine end`",
             code="state-store-behind-anchor",
         )

@@ -47,8 +47,8 @@ class PolicyRestored(Event, frozen=True):
     def describe(self) -> str:
         """Return what differs from before, and the next commands."""
         return (
-            "Restored the policy. Its budgets count as used up until their windows pass, and grants are gone.\n"
-            "Once the node runs (`assent run --background`), confirm the date with `assent clock confirm`."
+            "Restored the policy, without its grants.\n"
+            "Now run `assent run --background`, and then `assent clock confirm`, after which the budgets refill."
         )
 
 

@@ -134,4 +134,4 @@ def _stored_roster_store(location: StoreLocation, keys: Keys) -> RosterStore:
     with suppress(RosterError, ValueError):
         if (roster_store := RosterStore.of(records, NO_ID)) is not None:
             return roster_store
-    raise StateError("the state store has no valid roster; recover with --backup", code="invalid-roster")
+    raise StateError("the state store has no valid member list; recover with --backup", code="invalid-roster")

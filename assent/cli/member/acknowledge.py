@@ -43,13 +43,13 @@ def confirm_acknowledgement(call: Call, shown: MembersShown, *, yes: bool) -> No
     """Show the risk and have it confirmed. Raise StateError if this node is not bound to a rival."""
     if shown.me not in shown.bound_to_rival:
         raise StateError(
-            f"{shown.me} is not bound to a rival of epoch {shown.epoch}; see `assent member list`",
+            f"{shown.me} is not bound to a rival of version {shown.epoch}; see `assent member list`",
             code="command-not-applicable",
         )
     call.output.talk(
-        f"{shown.me} has acknowledged a rival of epoch {shown.epoch}. If both become final, the cluster is split for "
-        f"good. Go on only if no node is stolen, and every node shows the epoch id {shown.epoch_id[:16]} in "
+        f"{shown.me} has acknowledged a rival of version {shown.epoch}. If both become final, the cluster is split for "
+        f"good. Go on only if no node is stolen, and every node shows the id {shown.epoch_id[:16]} in "
         "`assent member list`, including any that either change adds.",
         Level.WARNING,
     )
-    confirm(call, f"Acknowledge epoch {shown.epoch}?", "not acknowledged", skip=yes)
+    confirm(call, f"Acknowledge version {shown.epoch} of the members?", "not acknowledged", skip=yes)

@@ -164,7 +164,7 @@ def remove(
         propose(call, voter, edits, yes=yes, accept_unreviewed=accept_unreviewed)
     if left:
         call.output.talk(
-            f"this change leaves {' and '.join(left)} in the roster; to remove the rest of the device, run "
+            f"this change leaves {' and '.join(left)} in the cluster; to remove the rest of the device, run "
             f"`assent member remove {' '.join(left)}` once it is done",
             Level.WARNING,
         )
@@ -295,7 +295,8 @@ def export(call: Call, *, file: Path) -> None:
     """
     epoch = export_members(call.locate(), file)
     call.output.give(
-        {"file": str(file), "epoch": epoch}, f"wrote epoch {epoch} and the open changes to {file}"
+        {"file": str(file), "epoch": epoch},
+        f"wrote version {epoch} of the members and the open changes to {file}",
     )
 
 

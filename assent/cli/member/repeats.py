@@ -27,7 +27,7 @@ def confirm_if_repeated(
     passed = {name: epoch for name, key in named.items() if (epoch := _took_name_in(roster_store, name, key))}
     for name, epoch in passed.items():
         call.output.talk(
-            f"warning: {name} has ALREADY been replaced, in epoch {epoch} of {current.number}, so this is about its "
+            f"warning: {name} has ALREADY been replaced, in version {epoch} of {current.number}, so this is about its "
             "SUCCESSOR; `assent member list` shows whether that change is done",
             Level.WARNING,
         )

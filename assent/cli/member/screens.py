@@ -32,13 +32,13 @@ def members_text(shown: MembersShown) -> str:
     """Return the epoch, the members and the open changes."""
     is_dealt = all(resharing.stage == "done" for resharing in shown.resharings)
     state = ("final" if shown.final else "not final") if is_dealt else "a change of nodes is unfinished"
-    rows = [f"epoch {shown.epoch} ({state}); a change needs the owners of {shown.quorum} nodes"]
+    rows = [f"version {shown.epoch} ({state}); a change needs the owners of {shown.quorum} nodes"]
     if shown.removed:
         rows.append(f"  {shown.me} has been REMOVED from the cluster")
     if shown.unacknowledged:
         rows.append(f"  not acknowledged by {unacknowledged_names(shown)}, which may obey removed members")
     if shown.epoch > 1:
-        rows.append(f"  epoch id {shown.epoch_id[:16]}")
+        rows.append(f"  id {shown.epoch_id[:16]}")
     rows += [f"  {news}" for news in rival_news(shown)]
     width = max(len(member.name) for member in (*shown.members, *shown.former))
     rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
@@ -54,7 +54,7 @@ def _resharing_blocks(shown: MembersShown) -> Iterator[str]:
     yield from (resharing_text(r) for r in shown.resharings if r not in earlier)
     for r in earlier:
         if r.next_steps:
-            head = f"left over from an earlier change of wallet {r.holders.wallet} (share epoch {r.share_epoch}):"
+            head = f"left over from an earlier change of wallet {r.holders.wallet} (share version {r.share_epoch}):"
             yield "\n".join((head, *(f"  to do: {step}" for step in r.next_steps)))
 
 
@@ -68,7 +68,7 @@ def resharing_text(shown: ResharingShown) -> str:
     rows = [f"from {old} to {new}", shown.summary]
     rows += [f"dealt by {', '.join(shown.dealt)}"] if shown.dealt else []
     rows += [f"to do: {step}" for step in shown.next_steps]
-    head = f"new shares of wallet {holders.wallet} (share epoch {shown.share_epoch}): {shown.stage}"
+    head = f"new shares of wallet {holders.wallet} (share version {shown.share_epoch}): {shown.stage}"
     return "\n".join((head, *(f"  {row}" for row in rows)))
 
 

@@ -166,7 +166,7 @@ def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> Non
     change = next((change for change in shown.changes if change.id == change_id), None)
     dealt = [r for r in shown.resharings if change_id in r.changes and r.stage != "approving"]
     rows = [f"{answer} {change_id}"]
-    rows += [f"the change is in force: epoch {shown.epoch}"] if in_force else []
+    rows += [f"the change is in force: version {shown.epoch}"] if in_force else []
     rows += [] if change is None else [change_text(change)]
     rows += map(resharing_text, dealt)
     rows += [f"suspended at this node: {', '.join(shown.suspended_names)}"] if shown.suspended else []

@@ -52,7 +52,7 @@ def suspend(call: Call, *, names: tuple[str, ...]) -> None:
     call.output.give(shown, f"suspended at {shown.me}: {', '.join(shown.suspended or ())}")
 
 
-@click.command(short_help="Acknowledge an epoch despite a rival (air-gapped signer).")
+@click.command(short_help="Acknowledge the members despite a rival (air-gapped signer).")
 @common
 @passphrase_options
 @yes_option

@@ -31,7 +31,7 @@ _READ_BYTES = 4096
 def check_new_anchor(path: Path) -> None:
     """Raise StateError unless an anchor file (rollback detection) can be created at `path`, safe from other users."""
     if exists(path):
-        raise StateError(f"{path}: already exists; each node needs its own anchor file", code="file-exists")
+        raise StateError(f"{path}: already exists; each node needs its own guard file", code="file-exists")
     try:
         mode = os.stat(path.parent).st_mode
     except OSError as error:
@@ -43,13 +43,14 @@ def check_new_anchor(path: Path) -> None:
         raise StateError(f"{path.parent}: not a directory", code="not-a-directory")
     if mode & 0o022:
         raise StateError(
-            f"{path.parent}: is writable by other users, who could hide a rollback by restoring an older anchor file; "
+            f"{path.parent}: is writable by other users, who could hide a rollback by restoring an older guard file; "
             "run `chmod go-w` on it",
             code="insecure-permissions",
         )
     if not os.access(path.parent, os.W_OK | os.X_OK):
         raise StateError(
-            f"{path.parent}: is not writable; choose another directory for the anchor", code="not-writable"
+            f"{path.parent}: is not writable; choose another directory for the guard file",
+            code="not-writable",
         )
 
 
@@ -73,7 +74,7 @@ class Anchor:
             return Anchored(fault=str(error))
         body, mac = raw[:-_MAC_BYTES], raw[-_MAC_BYTES:]
         if len(raw) != _SIZE or not body.startswith(_MAGIC):
-            return Anchored(fault=f"{self.path} is damaged or is not an anchor")
+            return Anchored(fault=f"{self.path} is damaged or is not a guard file")
         if not hmac.compare_digest(mac, self._mac(body)):
             return Anchored(fault=f"{self.path} is damaged or belongs to another node")
         lineage, height, head = body[15:19], body[19:27], body[27:]
@@ -88,7 +89,7 @@ class Anchor:
             return  # there is no readable file to protect
         if size != _SIZE and not (raw.startswith(_MAGIC) or (size < _SIZE and _MAGIC.startswith(raw))):
             raise ConfigError(
-                f"{self.path}: `anchor:` names a file that is not an anchor and would be overwritten; "
+                f"{self.path}: `anchor:` names a file that is no guard file and would be overwritten; "
                 "choose a new path",
                 code="not-an-anchor",
             )
@@ -99,7 +100,7 @@ class Anchor:
             write_public(self.path, self._encoded(head, lineage))
         except StateError as error:
             raise StorageFault(
-                f"cannot write the anchor ({error}); reconnect its disk, or change `anchor:` in config.yaml",
+                f"cannot write the guard file ({error}); reconnect its disk, or change `anchor:` in config.yaml",
                 code="anchor-unwritable",
             ) from None
 

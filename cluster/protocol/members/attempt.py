@@ -52,7 +52,7 @@ class LieKind(StrEnum):
     CERTIFICATE_TWICE = "signed two transcripts"
     CERTIFICATE_FALSE = "signed a transcript that is not its dealers'"
     WALLET_COPY_FALSE = "passed on a wallet that the change does not name"
-    ACKNOWLEDGED_RIVALS = "acknowledged two rival share epochs"
+    ACKNOWLEDGED_RIVALS = "acknowledged two rival share versions"
 
     @property
     def code(self) -> str:

@@ -136,7 +136,7 @@ def history_of(backup: Backup) -> History:
     except RosterError as error:
         raise BackupError(f"the backup was altered: {error}") from None
     if backup.links and history.current.number != backup.epoch:
-        raise BackupError(f"the backup was altered: its links do not lead to epoch {backup.epoch}")
+        raise BackupError(f"the backup was altered: its links do not lead to version {backup.epoch}")
     if backup.sharing and backup.sharing != sharing_in(history, with_joined(backup, history).read_charter()):
         raise BackupError("the backup was altered: its links do not lead to the shares that it names")
     return history
@@ -191,7 +191,7 @@ def joint_history(histories: Sequence[History]) -> History:
         return histories[0]
     first = histories[0].first
     if any(history.first != first for history in histories):
-        raise ConfigError("these files belong to different rosters", code="different-rosters")
+        raise ConfigError("these files belong to different clusters", code="different-rosters")
     try:
         return verified_history(first, (link for history in histories for link in history.all_links()))
     except RosterError as error:

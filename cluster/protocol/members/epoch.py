@@ -125,17 +125,17 @@ class Epoch:
 
     def _check_removed(self, edits: Edits) -> None:
         if edits.resumed:
-            raise RosterError("the end of a suspension cannot be part of a change of the roster")
+            raise RosterError("the end of a suspension cannot be part of a change of the cluster")
         for key in edits.removed:
             if (node := self.nodes.entry(key)) and not isinstance(edits, NodeEdits):
                 raise RosterError(f"{node.name} holds a share, so only a change of nodes can remove it")
             if not self.has(key) and not self.has_removed(key):
-                raise RosterError("the change removes a party that was never in the roster")
+                raise RosterError("the change removes a party that was never in the cluster")
         if edits.wallets and any(epoch.edits == edits for epoch in self.line()):
             # An approval screen would take it for the earlier one, and show the present threshold.
             raise RosterError("the same change has been made before")
         if not (edits.added or edits.nodes or edits.wallets or any(map(self.has, edits.removed))):
-            raise RosterError("the change would leave the roster as it is")
+            raise RosterError("the change would leave the members as they are")
 
     def _check_new_nodes(self, edits: Edits, others: Iterable[Member]) -> None:
         parties: list[Member | NodeEntry] = [*others, *self.nodes.ever()]
@@ -168,12 +168,12 @@ class Epoch:
         if not roster.clients and any(member.kind == "client" for member in self.members.values()):
             raise RosterError("the change would leave no client to pay from; replace the last one instead")
         if sum(member.kind == "viewer" for member in members) > MAX_VIEWERS:
-            raise RosterError(f"a roster has at most {MAX_VIEWERS} viewers")
+            raise RosterError(f"a cluster has at most {MAX_VIEWERS} viewers")
         try:
             decode(encode(roster), Roster)
         except ValueError:
             raise RosterError(
-                "a roster has at most 128 nodes, 8 coordinators, each at tcp://HOST:PORT, 64 clients and 64 people"
+                "a cluster has at most 128 nodes, 8 coordinators, each at tcp://HOST:PORT, 64 clients and 64 people"
             ) from None
         distinct("name", (member.name for member in members))
         check_roster(roster, is_nodes_checked=not has_new_nodes)
@@ -186,11 +186,11 @@ def _check_unused(
 ) -> None:
     keys = {key for party in parties for key in (party.identity, party.transport)}
     if {newcomer.identity, newcomer.transport} & keys:
-        raise RosterError(f"the keys of {newcomer.name} are or were in the roster; use a new seed phrase")
+        raise RosterError(f"the keys of {newcomer.name} are or were in the cluster; use a new seed phrase")
     is_inherited = predecessor is not None and predecessor.name == newcomer.name
     if not is_inherited and any(party.name == newcomer.name for party in parties):
         # Policies and budgets refer to names.
-        raise RosterError(f"the name {newcomer.name} is or was in the roster; choose another")
+        raise RosterError(f"the name {newcomer.name} is or was in the cluster; choose another")
 
 
 def _check_fields(member: Member) -> None:

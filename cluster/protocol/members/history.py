@@ -92,7 +92,7 @@ class History:
         """Verify a peer's link. Return it with all signatures known here, or None if it adds nothing.
 
         Raises:
-            RosterError: the link is invalid, follows an unknown epoch, or forks behind the final one.
+            RosterError: the link is invalid, follows an unknown version, or forks behind the final one.
         """
         if is_share_link(link):
             return self._verified_share_link(link)
@@ -108,7 +108,7 @@ class History:
         )
         joined = _joined(known, link)
         if key not in self.links and not is_quorum(joined, self.epochs[link.parent], epoch.edits):
-            raise RosterError("too few nodes have signed the roster link")
+            raise RosterError("too few nodes have signed the change's link")
         return None if joined == self.links.get(key) else joined
 
     def is_final_rival(self, epoch: Epoch, link: Link) -> bool:
@@ -222,22 +222,22 @@ class History:
     def _next_epoch(self, link: Link) -> Epoch:
         parent, proposal = self.epochs.get(link.parent), read_statement(link.proposal)
         if parent is None:
-            raise RosterError("the roster link follows an unknown epoch")
+            raise RosterError("the change's link follows an unknown version")
         if not isinstance(proposal, Proposal) or link.number != parent.number + 1:
-            raise RosterError("the roster link has no proposal, or a wrong number")
+            raise RosterError("the change's link has no proposal, or a wrong number")
         return parent.after(statement_id(link.proposal), proposal.edits)
 
     def _new_epoch(self, link: Link) -> Epoch:
         if len(self.links) >= MAX_LINKS:
-            raise RosterError(f"a cluster has at most {MAX_LINKS} roster links")
+            raise RosterError(f"a cluster has at most {MAX_LINKS} changes of members")
         try:
             epoch = self._next_epoch(link)
         except ValueError as error:
             raise RosterError(str(error)) from None
         if not epoch.follows(self.final):
-            raise RosterError(f"the roster link forks behind epoch {self.final.number}, which is final")
+            raise RosterError(f"the change's link forks behind version {self.final.number}, which is final")
         if not self.signatures.is_authentic(link.proposal):
-            raise RosterError("the proposal in the roster link has an invalid signature")
+            raise RosterError("the proposal in the change's link has an invalid signature")
         return epoch
 
     def _check_signatures(
@@ -250,7 +250,7 @@ class History:
     ) -> None:
         for signed in set(offered).difference(known):
             if signed.node not in nodes or not self.signatures.verifies(purpose, key, signed):
-                raise RosterError("the link has a signature that no node of the roster made")
+                raise RosterError("the link has a signature that no node of the cluster made")
 
 
 def _joined(known: Link, offered: Link) -> Link:

@@ -118,7 +118,7 @@ class Nodes:
             keys = {key[1:] for key in (*entry.host_pubkeys, *entry.signing_pubkeys)}
             if keys & used:
                 raise RosterError(
-                    f"the keys of {entry.name} are or were in the roster; use a new seed phrase"
+                    f"the keys of {entry.name} are or were in the cluster; use a new seed phrase"
                 )
             if new.replaces is None and entry.role in roles:
                 # It could stand in for the node that a policy demands.

@@ -40,7 +40,7 @@ def propose(
     check_free(roster_store, waiting)
     if len(roster_store.history.links) >= MAX_LINKS:
         raise ValueError(
-            f"the roster has been changed {MAX_LINKS} times, which is the limit; start a new cluster"
+            f"the members have been changed {MAX_LINKS} times, which is the limit; start a new cluster"
         )
     if len(encode(proposal_of(MAX_SERIAL, edits))) > MAX_STATEMENT_BYTES:
         raise ValueError("the change is too large; make it in several steps")

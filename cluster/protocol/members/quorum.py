@@ -85,7 +85,7 @@ def _proven_charter(proof: WalletProof, parent: Epoch) -> Charter:
             return charter
     except (ValueError, KeygenError):
         pass
-    raise RosterError("the wallet in the roster link was not acknowledged by its members")
+    raise RosterError("the wallet in the change's link was not acknowledged by its members")
 
 
 def _is_acknowledged(charter: Charter, proof: WalletProof) -> bool:

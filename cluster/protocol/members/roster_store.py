@@ -274,7 +274,7 @@ class RosterStore:
         if self.linked(change.id):
             return "the change has been made"
         if not current.has(change.author):
-            return "its proposer has left the roster"
+            return "its proposer has left the cluster"
         try:
             self.check(change.body.edits)
         except RosterError as error:
@@ -295,7 +295,7 @@ class RosterStore:
         if not edits.resumed or edits.added or edits.removed or isinstance(edits, NodeEdits):
             self._check_coordinators(current.after(b"", edits))
         elif not all(current.has(key) or self.roster.node(key) for key in edits.resumed):
-            raise RosterError("the suspended party has left the roster")
+            raise RosterError("the suspended party has left the cluster")
 
     def _check_coordinators(self, after: Epoch) -> None:
         """Refuse to remove the last coordinator that no rival link has removed."""

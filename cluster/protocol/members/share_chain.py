@@ -116,7 +116,7 @@ class ShareChain:
             proposal, parent = body.transcript.proposal, self.epochs.get(link.parent)
             target = targets.get(proposal.context)
             if parent is None or target is None:
-                raise ValueError("it follows an unknown epoch or change")
+                raise ValueError("it follows an unknown version or change")
             is_own = target.key_id == link.proposal.author and link.number == target.number
             if not is_own or link.signatures or link.wallet or proposal != parent.proposal_for(target):
                 raise ValueError("its holders or threshold are not those of its change")
@@ -127,7 +127,7 @@ class ShareChain:
     def check_new(self, epoch: ShareEpoch) -> None:
         """Raise RosterError if a valid link that is not stored yet must be ignored."""
         if not epoch.follows(self.final):
-            raise RosterError(f"the share link of wallet {self.origin.name} forks behind a final epoch")
+            raise RosterError(f"the share link of wallet {self.origin.name} forks behind a final version")
         if sum(other.target.id == epoch.target.id for other in self.epochs.values()) >= MAX_LINKS_PER_TARGET:
             raise RosterError(f"wallet {self.origin.name} has too many rival share links")
 

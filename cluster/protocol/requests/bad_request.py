@@ -10,7 +10,7 @@ NOT_A_MEMBER = "request-not-member"
 
 VOID_REQUESTS = {
     SUSPENDED: "is suspended at this node; `assent member resume` ends that",
-    NOT_A_MEMBER: "has left the roster, or too few of this wallet's nodes have approved it; see `assent member list`",
+    NOT_A_MEMBER: "has left the cluster, or too few of this wallet's nodes have approved it; see `assent member list`",
 }
 
 

@@ -100,7 +100,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
             roster = decode(self.roster, Roster)
             check_roster(roster)
         except (RosterError, ValueError) as error:
-            raise BackupError(f"the backup's roster is invalid ({error})") from None
+            raise BackupError(f"the backup's member list is invalid ({error})") from None
         return roster
 
     def read_charter(self) -> Charter:

@@ -44,7 +44,7 @@ def check_channel_shape(charter: Charter, spec: ChannelSpec, roster: Roster) -> 
         # Whoever spends by a leaf obeys no policy, and could take the coins that pay for an exit.
         raise RosterError("a channel wallet has no recovery leaves and no keys but its nodes'")
     if host_in(roster, spec) is None:
-        raise RosterError("the host of a channel wallet must be a coordinator of the roster")
+        raise RosterError("the host of a channel wallet must be a coordinator of the cluster")
 
 
 def quorum_words(t: int, n: int, f: int) -> str:

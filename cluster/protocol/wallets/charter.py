@@ -147,13 +147,13 @@ def check_charter(charter: Charter, roster: Roster, *, is_made: bool = False) ->
     for member in charter.members:
         node = roster.node_ever(member.identity)
         if node is None or (node in roster.former and not is_made):
-            raise RosterError("a member of the charter is not a node of the roster")
+            raise RosterError("a member of the charter is not a node of the cluster")
         try:
             keys = wallet_keys(node, charter.index)
         except ValueError as error:
             raise RosterError(str(error)) from None
         if keys != (member.host_pubkey, member.signing_pubkey):
-            raise RosterError(f"the host key or signing key of {node.name} does not match the roster")
+            raise RosterError(f"the host key or signing key of {node.name} does not match the member list")
     _check_outsiders(charter, roster)
     check_routes(charter)
 

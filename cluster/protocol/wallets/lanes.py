@@ -24,7 +24,7 @@ class Lane:
         """Return a client's indexes, by its position in the roster. Raise ValueError if it is not a client."""
         identities = [client.identity for client in roster.clients]
         if client_identity not in identities:
-            raise ValueError(f"{roster.name_of(client_identity)} is not a client in the roster")
+            raise ValueError(f"{roster.name_of(client_identity)} is not a client in the cluster")
         return cls(identities.index(client_identity), len(identities))
 
     def first(self, at_least: int) -> int:

@@ -172,7 +172,7 @@ class HeadHandler:
         """
         head, lineage, fault = self._anchored.head, self._anchored.lineage, self._anchored.fault
         if fault and fault != NO_ANCHOR.fault:
-            text = f"the anchor cannot confirm this node's record log ({fault}), so its peers must"
+            text = f"the guard file cannot confirm this node's record log ({fault}), so its peers must"
             turn.notify(Notice(self._me, "", text, ANCHOR_SILENT))
         if head is None or lineage < self.lineage:
             # the anchor is absent or from an ended lineage
@@ -331,7 +331,7 @@ class HeadHandler:
         """Store a quarantine record and alert the owner."""
         own_height = self.committed_height(turn)
         turn.store(QuarantineRecord(turn.now.wall_ms, self.lineage, own_height, lineage, height, by, signed))
-        who = "its anchor" if by == NO_ID else self._roster.name_of(by)
+        who = "its guard file" if by == NO_ID else self._roster.name_of(by)
         text = (
             f"rollback detected: this node's log ends at record {own_height}, but {who} has seen record {height}; "
             "signing is stopped"
@@ -407,7 +407,7 @@ class HeadHandler:
             self._beats.trust(peer, turn)
             return
         if self.settled:
-            raise ValueError("this node is not in quarantine, and its record log is confirmed")
+            raise ValueError("this node signs already, and its record log is confirmed")
         if self._ahead():
             raise ValueError(self._behind_text())
         self._start_lineage(turn)

@@ -198,14 +198,14 @@ def test_a_scan_without_the_present_shares_is_not_whole_and_receive_still_warns(
         assert run([*command, "--json"]) == 0
         assert json.loads(capsys.readouterr().out)["whole"] == is_whole
         assert run(["receive", "--no-sync", *client]) == 0
-        assert ("lacks the present shares (share epoch 2)" in capsys.readouterr().err) != is_whole
+        assert ("lacks the present shares (share version 2)" in capsys.readouterr().err) != is_whole
 
 
 @pytest.mark.parametrize(("without", "epoch"), [("/LINKS/", 1), ("no series", 2)])
 def test_the_check_of_a_phrase_prints_the_share_epoch(world, tmp_path, capsys, without, epoch):
     assert check_words(scan_of(world, tmp_path, without), seed_of("node0").words(), tmp_path) == 0
     out, err = capsys.readouterr()
-    assert f"share epoch {epoch}. Compare" in err
+    assert f"share version {epoch}. Compare" in err
     assert json.loads(out)["share_epoch"] == epoch
 
 

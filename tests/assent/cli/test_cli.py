@@ -96,7 +96,7 @@ def test_an_anchor_is_made_with_the_node_and_stands_in_its_config(
     assert init("home", "node", "--anchor", str(file), "--json") == 0
     out, err = capsys.readouterr()
     assert json.loads(out)["anchor"] == str(file)
-    assert "on the same disk as its data directory" in err
+    assert "on the same disk as its data" in err
     datadir = DataDir(home / "home", "regtest")
     with opened(datadir, "node") as party:
         assert party.config.anchor == str(file)
@@ -127,9 +127,9 @@ def test_an_anchor_is_not_inside_its_node_and_goes_when_the_node_is_not_made(
 
 def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert init("home") == 0
-    assert "has no anchor (a small file" in capsys.readouterr().err
+    assert "has no guard file" in capsys.readouterr().err
     assert init("laptop", "client") == 0
-    assert "no anchor" not in capsys.readouterr().err
+    assert "no guard file" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from worlds.older_disks import lived, put_back, quarantine
 from assent._client.status.cluster_status import node_report
 from assent.cli.call import Call
 from assent.cli.commands import run
-from assent.cli.quarantine import head_lines
 from assent.cli.status import _node_line
+from assent.cli.status_rows import head_lines
 from cluster.admin.node_facts import heads_facts
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.status_replies import Heads
@@ -36,16 +36,17 @@ def test_a_node_shows_its_peers_and_what_is_wrong() -> None:
     put_back(world, "node0", disk[:-6])
     unproven = lines(heads_facts(world.node("node0"), world.now))
     assert (
-        "records unproven: nothing is signed yet; missing answers: node1, node2 (anchor: none is" in unproven
+        "records unproven: nothing is signed yet; missing answers: node1, node2 (guard file: none is"
+        in unproven
     )
     assert all(way in unproven for way in ("start and connect them", "assent quarantine end", "`anchor:` in"))
     missing = lines(replace(heads_facts(world.node("node0"), world.now), anchor="/media/a is missing"))
-    assert "bring back the anchor that it last wrote" in missing
+    assert "bring back the guard file that it last wrote" in missing
     assert "for next time" not in missing
     world.run(lambda: quarantine(world) is not None, ms=1_000)
     world.run(ms=20_000)
     facts = heads_facts(world.node("node0"), world.now)
-    assert "QUARANTINE: " in lines(facts)
+    assert "OLD COPY: " in lines(facts)
     assert f"knows of {len(disk)}" in lines(facts)
     peers = heads_facts(world.node("node1"), world.now)
     assert "DOUBTED: peer-rolled-back, nothing is signed with it" in lines(peers)
@@ -67,7 +68,7 @@ def test_only_the_owner_ends_a_quarantine() -> None:
         facts, _ = handler.handle(proof_of(request, world.seats[signer].identity.sign), now, world.entropy())
         return facts.lineage
 
-    for wrong, said in (("", "not in quarantine"), ("node1", "not marked as untrusted")):
+    for wrong, said in (("", "signs already"), ("node1", "not marked as untrusted")):
         with pytest.raises(StateError, match=said, check=has_code("command-not-applicable")):
             end(wrong)
     with pytest.raises(UsageError, match="nobody", check=has_code("unknown-node")):

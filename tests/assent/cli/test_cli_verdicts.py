@@ -149,7 +149,12 @@ def test_whoever_waits_for_a_node_that_waits_for_its_peers_is_told_the_ways_out(
     assert verdicts.news(view)[0] == "node0: waits (rollback-unproven)"
     error = outcome_error(view, verdicts, "relay", heard=True)
     assert error.exit_code == 5
-    for way in ("start the other nodes", "quarantine end` on node0", "an anchor", "the same command again"):
+    for way in (
+        "start the other nodes",
+        "quarantine end` on node0",
+        "a guard file",
+        "the same command again",
+    ):
         assert way in str(error)
     view.nodes[keys[0]] = node(ASK)
     verdicts.news(view)

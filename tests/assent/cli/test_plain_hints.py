@@ -67,7 +67,7 @@ def test_a_clients_status_names_the_frozen_wallets():
     beat = SimpleNamespace(clock_ms=0, chain_height=1, wallets=wallets)
     view = SimpleNamespace(beat=beat, reach="online", clock_off_ms=lambda _: 0)
     line = _node_line(node_report("home", view, 0, {bytes(32): "daily", b"\x01" * 32: "savings"}))
-    assert line.endswith("ago, FROZEN: savings, FROZEN: wallet 02020202")
+    assert "ago, FROZEN: savings, FROZEN: wallet 02020202; " in line
 
 
 def test_a_new_coordinator_gets_the_steps_for_phones_only_with_a_gateway(tmp_path):

@@ -28,7 +28,7 @@ from assent._device.policies.tiers import present_choices
 from assent._device.recover.policies import PolicyNotRestored, PolicyOffered
 from assent._device.recover.settings import AsksAsPhone, GatewayLeftOut
 from assent.cli.commands import run
-from assent.cli.quarantine import head_lines
+from assent.cli.status_rows import head_lines
 from cluster.admin.node_facts import heads_facts
 from cluster.errors import ConfigError, StateError
 from cluster.features.pairing.protocol.tiers import Tiers

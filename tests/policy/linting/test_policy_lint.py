@@ -145,7 +145,7 @@ ODD = [
     Odd("never for nothing", GOOD.replace("then: approve", "then: approve\n    quorum: {never_only: [vault, cold]}"),
         W, "tiers[0].quorum.never_only", "has no effect"),
     Odd("unknown client", GOOD.replace("{pays_only", "{asked_by: till, pays_only"), W, "tiers[0].when.asked_by",
-        "`till` is not in the roster"),
+        "`till` is not in the cluster"),
     Odd("unknown device", GOOD + "intents: {from: [till]}\n", W, "intents.from", "no client `till`"),
     Odd("too few people", TIERS + tier("a", "when: {pays_only: own}, then: {ask: {people: {treasurer: 3}}}"), E,
         "tiers[0].then.ask.people", "can never be met"),

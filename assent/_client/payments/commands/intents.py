@@ -131,7 +131,7 @@ def verify_intent_file(datadir: DataDir, file: Path) -> VerifiedIntent:
             raise UsageError(f"{file}: {error}", code="invalid-intent") from None
         if roster.client(intent.device) is None:
             raise UsageError(
-                f"{file}: the intent's signer is not a client of the roster", code="intent-unknown-signer"
+                f"{file}: the intent's signer is not a client of the cluster", code="intent-unknown-signer"
             )
         return _with_names(party, message, intent)
 

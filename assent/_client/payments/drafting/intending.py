@@ -77,7 +77,7 @@ def verified_intent(wallet: SyncedWallet, signed: SignedMessage | None) -> Signe
             f"the intent is not for wallet {charter.name}; make one for this wallet", code="invalid-intent"
         )
     if party is not None and party.need_roster().client(intent.device) is None:
-        raise UsageError("the intent's signer is not a client of the roster", code="intent-unknown-signer")
+        raise UsageError("the intent's signer is not a client of the cluster", code="intent-unknown-signer")
     if intent.expires_at_ms <= wallet.ledger.now_ms():
         raise UsageError(
             f"the intent expired at {local_date(intent.expires_at_ms)}; make a new one", code="invalid-intent"

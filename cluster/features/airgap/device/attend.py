@@ -100,9 +100,9 @@ def _signing_wallets(run: OfflineRun) -> list[Wallet]:
 
 def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
     heads = run.node.heads
-    reason = "this device's records were rolled back: its anchor file or another node shows newer records"
+    reason = "this device's records were rolled back: its guard file or another node shows newer records"
     if heads.quarantine is None:
-        reason = f"this device's anchor file (rollback detection) cannot be verified ({heads.anchor_fault})"
+        reason = f"this device's guard file (rollback detection) cannot be verified ({heads.anchor_fault})"
     if not owner.accepts_loss(reason):
         raise StateError(
             f"{reason}; nothing will be signed until you fix this or accept the loss", code="rollback"

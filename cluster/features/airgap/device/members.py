@@ -84,7 +84,7 @@ def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:
     name, standing = f"change {change.id.hex()[:16]}", handler.standing(change, run.now)
     if handler.roster_store.linked(change.id):
         made = "has its signatures" if change.body.edits.wallets else "is made"
-        owner.tell(f"{name} {made}; this device is in epoch {handler.roster_store.history.current.number}")
+        owner.tell(f"{name} {made}")
     is_early = standing.answer is Answer.YES and standing.wait_ms and not handler.has_signed(change.id)
     if is_early and change.id in handler.roster_store.open:
         due = end_date(run.now.wall_ms + standing.wait_ms, in_utc=True)

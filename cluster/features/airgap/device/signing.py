@@ -163,7 +163,7 @@ def _distrusted(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum) -> list
     members, suspensions = ticket.wallet.charter.members, run.premises.judge.suspensions
     keys = (members[participant].identity for participant in sorted(quorum.signers))
     barred = (key for key in keys if suspensions.fault(key, ticket.wallet_id))
-    return [f"{run.node.roster.name_of(key)} is suspended here, or has left the roster" for key in barred]
+    return [f"{run.node.roster.name_of(key)} is suspended here, or has left the cluster" for key in barred]
 
 
 def _within_pool(

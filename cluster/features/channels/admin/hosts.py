@@ -45,6 +45,6 @@ def _require_coordinator(roster: Roster, name: str) -> None:
     names = [entry.name for entry in roster.coordinators]
     if name not in names:
         raise UsageError(
-            f"{one_line(name[:40])} is not a coordinator of the roster ({', '.join(names)}); name one of those",
+            f"{one_line(name[:40])} is not a coordinator of the cluster ({', '.join(names)}); name one of those",
             code="unknown-coordinator",
         )

@@ -69,7 +69,9 @@ class Continuity:
             return Refusal(RECORDS_LOST, f"{_LOST}", f"{self._way_back()}")
         if heads.anchor_fault == NO_ANCHOR.fault:
             return Refusal(
-                NO_ANCHOR_SET, "this node has no anchor, which channels need", "see `anchor:` in config.yaml"
+                NO_ANCHOR_SET,
+                "this node has no guard file, which channels need",
+                "see `anchor:` in config.yaml",
             )
         if not self.is_confirmed:
             return Refusal(
@@ -81,7 +83,7 @@ class Continuity:
         if self._heads.quarantine is not None:
             return "it can come back after `assent quarantine end`"
         if self._heads.anchor_fault == NO_ANCHOR.fault:
-            return "it can come back once it has an anchor; see `anchor:` in config.yaml"
+            return "it can come back once it has a guard file; see `anchor:` in config.yaml"
         return "it comes back by itself once the host and the other members run"
 
     def tick(self, turn: Turn) -> bool:

@@ -383,7 +383,7 @@ class Judging:
         ):
             raise Refusal(tags.REQUEST, "the client's request is for something else, or for another wallet")
         if roster.client(header.sender) is None or not roster.standing(header.sender, wallet_id).may_act:
-            raise Refusal(tags.CLIENT, "the request is not from a client of the roster")
+            raise Refusal(tags.CLIENT, "the request is not from a client of the cluster")
         if header.expires_at_ms < turn.now.wall_ms:
             raise Refusal(tags.REQUEST, "the client's request has expired", "run the command again")
         return message, asks

@@ -144,7 +144,7 @@ class Payments:
     def _take(self, message: Message, turn: Turn) -> Ticket:
         header, roster, wall_ms = message.header, self._membership.roster, turn.now.wall_ms
         if not (roster.client(header.sender) and roster.standing(header.sender, header.wallet_id).may_act):
-            raise Refusal(tags.PAYMENT_REQUEST, "the request is not from a client of the roster")
+            raise Refusal(tags.PAYMENT_REQUEST, "the request is not from a client of the cluster")
         if (ended := self._tickets.trace(header.request_id)) is not None:
             if ended.state == State.BOOKED:
                 raise Refusal(tags.PAYMENT_HEIGHT, "the payment has ended")

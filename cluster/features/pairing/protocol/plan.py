@@ -168,12 +168,12 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
     if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), devices):
         raise ValueError("the plan has the wrong number of policies or commitments")
     if len(roster.coordinators) not in {1, 2} or not roster.clients or roster.epoch != 1:
-        raise ValueError("the roster has parties that the summary would not show")
+        raise ValueError("the plan has members that the summary would not show")
     if any(client.person for client in roster.clients) or any(
         node.role != node.name for node in roster.nodes
     ):
         # Policies refer to roles, and never count the approval of a person whose own client made the request.
-        raise ValueError("the roster assigns a role that the summary would not show")
+        raise ValueError("the plan assigns a role that the summary would not show")
     if any(could_be_words(seat.name) for seat in devices_of(roster)):
         raise ValueError("a device's name could be mistaken for a confirmation code")
     if [member.identity for member in charter.members] != [node.identity for node in roster.nodes]:
@@ -194,10 +194,10 @@ def _check_clients(roster: Roster, name: str, own: PublicPart | None) -> None:
     others = roster.clients[1:]
     allowed = {client_name(node.name) for node in roster.nodes}
     if any(client.name not in allowed for client in others):
-        raise ValueError("the roster has parties that the summary would not show")
+        raise ValueError("the plan has members that the summary would not show")
     listed = next((client for client in others if client.name == client_name(name)), None)
     if listed is not None and (own is None or listed != entry_of(own)):
-        raise ValueError("the roster gives this device a client whose key it does not have")
+        raise ValueError("the plan gives this device a client whose key it does not have")
 
 
 def _check_second_coordinator(roster: Roster, name: str, own: PublicPart | None) -> None:
@@ -209,9 +209,9 @@ def _check_second_coordinator(roster: Roster, name: str, own: PublicPart | None)
         return
     second = roster.coordinators[1]
     if second.name not in {coordinator_name(node.name) for node in roster.nodes}:
-        raise ValueError("the roster has parties that the summary would not show")
+        raise ValueError("the plan has members that the summary would not show")
     if second.name == coordinator_name(name) and (own is None or second != entry_of(own)):
-        raise ValueError("the roster gives this device a coordinator that it did not offer")
+        raise ValueError("the plan gives this device a coordinator that it did not offer")
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,12 +29,12 @@ def acknowledge_for_owner(
 ) -> None:
     """Acknowledge the current epoch despite an acknowledged rival. Raise ValueError if that is not what it lacks."""
     if epoch_id != history.current.id:
-        raise ValueError("this node is in another epoch by now; see `assent member list`")
+        raise ValueError("this node has other members by now; see `assent member list`")
     if acknowledged_loser(history, identity.public) is None:
-        raise ValueError("this node is not bound to a rival of its epoch; see `assent member list`")
+        raise ValueError("this node is not bound to a rival of its member list; see `assent member list`")
     if has_signed_higher_rival(history.current, signed, history.epochs):
         raise ValueError(
-            "this node has signed a change that can still displace this epoch; try again after a later change"
+            "this node has signed a change that can still displace this one; try again after a later change"
         )
     _acknowledge(history, identity, turn)
 

@@ -328,7 +328,7 @@ class MemberHandler:
         if key == self.roster_store.me:
             raise ValueError("a node cannot suspend itself; run `assent freeze` to stop it from signing")
         if not self.roster_store.roster.standing(key).may_act:
-            raise ValueError("that party is not in the roster")
+            raise ValueError("that party is not in the cluster")
         # A repeat makes a restored suspension the owner's own, which no late release ends.
         if key not in self._judge.suspensions.keys or self._judge.restored.on(HoldKind.SUSPENSION, key):
             turn.store(Suspended(turn.now.wall_ms, key))

@@ -101,8 +101,8 @@ class PolicyHandler:
         # A role that has become vacant must not keep the owner from tightening the policy.
         if missing and (old is None or missing != impossible_consents(rule_of(old), self._roster)):
             raise ValueError(
-                f"this profile could never be loosened again, because the roster lacks some who must consent "
-                f"({missing}); use roles from the roster under `change:`"
+                f"this profile could never be loosened again, because the cluster lacks some who must consent "
+                f"({missing}); use roles from the cluster under `change:`"
             )
         return self.own.propose(texts, wallet_id, turn)
 

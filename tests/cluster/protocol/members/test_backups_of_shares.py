@@ -94,14 +94,14 @@ def test_a_wallet_of_later_nodes_is_refused_unless_verified_links_admit_them(wor
     for data in (write_backup(unsigned), printed(backup.with_links(()))):
         with pytest.raises(BackupError):
             open_backup(data)
-    with pytest.raises(BackupError, match="not a node of the roster"):
+    with pytest.raises(BackupError, match="not a node of the cluster"):
         read_backup(world.files["later"])
     charter = backup.read_charter()
     members = (*charter.members[:3], CharterMember(stranger.identity, *wallet_keys(stranger, 1)))
     forged = replace(
         backup, charter=encode(replace(charter, members=members)), joined=(*backup.joined, stranger)
     )
-    with pytest.raises(BackupError, match="not a node of the roster"):
+    with pytest.raises(BackupError, match="not a node of the cluster"):
         newest_wallet(forged)
 
 
@@ -152,4 +152,4 @@ def test_a_node_writes_its_backup_after_a_share_link_and_when_that_is_final(worl
         party, world.node("office"), world.watch.judges["office"].inner, lambda *t: told.append(t)
     )
     assert (tmp_path / "vault").read_bytes() == world.files["final"]
-    assert ["share epoch 2 (final)" in text for _, text in told] == [True] * (stored != "final")
+    assert ["share version 2 (final)" in text for _, text in told] == [True] * (stored != "final")

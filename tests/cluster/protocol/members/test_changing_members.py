@@ -220,7 +220,7 @@ def test_an_owner_cannot_take_back_a_signature_or_suspend_the_node_itself(world)
     change = world.propose_members("node0", world.edits(world.newcomer("till", "viewer")))
     with pytest.raises(NothingToAnswer, match="cannot suspend itself"):
         world.suspend("node1", "node1")
-    with pytest.raises(NothingToAnswer, match="not in the roster"):
+    with pytest.raises(NothingToAnswer, match="not in the cluster"):
         world.suspend("till", "node1")
     with pytest.raises(NothingToAnswer, match="no open change"):
         world.vote(bytes(32), "node1")

@@ -43,8 +43,8 @@ def roster_store():
     ("edits", "reason"),
     [
         (WORLD.edits(TILL, removed=["node1"]), "holds a share"),
-        (Edits((TILL,), (bytes(32),)), "never in the roster"),
-        (WORLD.edits(removed=["ben"]), "as it is"),
+        (Edits((TILL,), (bytes(32),)), "never in the cluster"),
+        (WORLD.edits(removed=["ben"]), "as they are"),
         (WORLD.edits(removed=["coord"]), "no coordinator"),
         (WORLD.edits(removed=["client"]), "no client"),
         (WORLD.edits(TILL, resumed=["ann"]), "end of a suspension"),
@@ -67,7 +67,7 @@ def test_invalid_edits_are_refused_with_their_reason(roster_store, edits, reason
 def test_a_link_needs_a_known_parent_the_next_number_and_a_proposal(roster_store):
     history, current = roster_store.history, roster_store.history.current
     for link, reason in (
-        (QUORUM.link(PROPOSAL, current.after(bytes(32), Edits((TILL,)))), "unknown epoch"),
+        (QUORUM.link(PROPOSAL, current.after(bytes(32), Edits((TILL,)))), "unknown version"),
         (replace(QUORUM.link(PROPOSAL, current), number=900), "wrong number"),
         (QUORUM.link(QUORUM.vote("node0", PROPOSAL, Answer.YES), current), "no proposal"),
     ):

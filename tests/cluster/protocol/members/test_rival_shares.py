@@ -89,9 +89,9 @@ def test_an_epoch_is_final_only_with_every_holder_since_the_last_final_one(world
         assert chain.final.parent is None
         history.add(history.verified(acknowledged(world, world.late, world.late_id, seat)))
     assert chain.final.id == world.late_id
-    with pytest.raises(RosterError, match="no node of the roster made"):
+    with pytest.raises(RosterError, match="no node of the cluster made"):
         history.verified(acknowledged(world, world.late, world.late_id, "coord"))
-    with pytest.raises(RosterError, match="no node of the roster made"):
+    with pytest.raises(RosterError, match="no node of the cluster made"):
         history.verified(acknowledged(world, world.late, bytes(32), "node0"))
 
 

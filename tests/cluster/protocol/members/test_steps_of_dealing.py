@@ -224,7 +224,7 @@ def test_a_share_link_with_an_altered_unsigned_field_is_refused(waiting, field):
 
 def test_a_share_link_for_a_change_that_has_no_roster_link_is_refused(waiting):
     proposal = dataclasses.replace(waiting.attempt.proposal, context=bytes(32))
-    with pytest.raises(RosterError, match="unknown epoch or change"):
+    with pytest.raises(RosterError, match="unknown version or change"):
         waiting.roster_store("coord").history.verified(
             finished_by(waiting, waiting.attempt, proposal, waiting.node_names)
         )

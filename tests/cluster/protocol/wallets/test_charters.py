@@ -159,7 +159,7 @@ def test_a_member_has_the_keys_that_the_roster_says(key: str) -> None:
     made, world = charter("musig2", 2)
     first, *others = made.members
     forged = replace(first, **{key: Outsiderly("thief").key.public_key})
-    with pytest.raises(RosterError, match="does not match the roster"):
+    with pytest.raises(RosterError, match="does not match the member list"):
         check_charter(replace(made, members=(forged, *others)), world.roster)
 
 

@@ -56,7 +56,7 @@ def test_the_first_profile_and_a_tighter_one_hold_at_once() -> None:
 def test_a_rule_that_nobody_could_meet_is_not_taken(rule: str) -> None:
     world = ChangingWorld()
     locked = tighter(OWNER_ALONE).replace("{cooldown", f"{{{rule}, cooldown")
-    with pytest.raises(NothingToAnswer, match="could never be loosened again, because the roster lacks"):
+    with pytest.raises(NothingToAnswer, match="could never be loosened again, because the cluster lacks"):
         world.propose_policy("node0", locked)
     assert (world.limit(), world.version()) == ("50_000sat", 1)
 

@@ -544,7 +544,7 @@ def test_a_node_that_nobody_vouches_for_can_be_let_go_on_by_its_owner() -> None:
 def test_there_is_nothing_to_end_where_nothing_is_in_question() -> None:
     world, _, _ = lived(1)
     for said in (QuarantineEnded(), QuarantineEnded(world.seats["node1"].identity.public)):
-        with pytest.raises(ValueError, match=r"not in quarantine|not marked as untrusted"):
+        with pytest.raises(ValueError, match=r"signs already|not marked as untrusted"):
             world.node("node0").answer(said, world.now, world.entropy())
 
 

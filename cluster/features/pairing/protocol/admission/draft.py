@@ -89,4 +89,4 @@ class Draft:
                 f"the newcomer's policies and payee files exceed the {MAX_PLAN_BYTES // 1024} KiB that an invitation "
                 "carries; give a smaller one with --policy, and set the others once the node is a member"
             )
-        raise ValueError("the roster's history is too long to send to a newcomer; start a new cluster")
+        raise ValueError("the cluster's history is too long to send to a newcomer; start a new cluster")

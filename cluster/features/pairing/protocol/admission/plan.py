@@ -55,7 +55,7 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         first = decode(self.roster, Roster)
         check_roster(first)
         if encode(first) != self.roster:
-            raise RosterError("the roster is not canonically encoded")
+            raise RosterError("the member list is not canonically encoded")
         roster_store = RosterStore(first, me)
         accept(roster_store, Offer(acknowledgements_last(self.links)), 0, roster_store.apply)
         roster_store.knows_holders = not roster_store.history.shares
