@@ -44,11 +44,15 @@ class Reason(Struct, frozen=True):
 
 
 class Tally(Struct, frozen=True):
-    """How many approvals by people of `role` a tier has and needs. An empty role counts different people."""
+    """How many approvals by people of `role` a tier has and needs. An empty role counts different people.
+
+    Those must have one of the tier's roles, unless it names none and so takes the approval `of_anybody`.
+    """
 
     role: str
     have: int
     need: int
+    of_anybody: bool = False
 
 
 class Judgement(Struct, frozen=True):

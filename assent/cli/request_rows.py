@@ -200,7 +200,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
     nodes = [name for name in approvals.approved if name not in people]
     groups = {
         "people who approved": [name for name in approvals.approved if name in people],
-        "approvals that no longer count, and must be given again": approvals.lapsed,
+        "approvals that no longer count, and can be given again": approvals.lapsed,
         "refused by": approvals.refused,
         "suspended, so not counted": approvals.suspended,
     }

@@ -243,9 +243,12 @@ class _Screen:
         line += f" at {local_date(1000 * refusal.at_s)}"
         line += f" (according to {', '.join(tellers)})" if tellers else ""
         until_ms = refusal.at_s * 1000 + BINDS_MS
-        if until_ms > self.wall_ms and any(party.name in report.people for report in self.reports.values()):
+        asking = sorted(name for name, report in self.reports.items() if party.name in report.people)
+        if until_ms > self.wall_ms and asking:
             approval = "your approval" if who == "you" else f"the approval of {who}"
-            line += f"; so until {local_date(until_ms)} this needs {approval}"
+            line += (
+                f"; so until {local_date(until_ms)} {', '.join(asking)} will sign this only with {approval}"
+            )
         return line
 
     def _payee(self, output: SpendOutput) -> str:

@@ -133,7 +133,7 @@ def _tallies(ask: Ask, facts: Facts) -> tuple[Tally, ...]:
     """Count the approvals of each role that the tier asks for, or return nothing if it lacks none."""
     counted = _counted(ask, facts)
     tallies = [Tally(role, sum(role in r.roles for r in counted), need) for role, need in ask.people.groups]
-    tallies += [Tally("", len(counted), ask.distinct)] if ask.distinct else []
+    tallies += [Tally("", len(counted), ask.distinct, not ask.people.groups)] if ask.distinct else []
     return tuple(tallies) if any(tally.have < tally.need for tally in tallies) else ()
 
 

@@ -126,7 +126,7 @@ def owner(tmp_path_factory):
 def test_it_ends_if_the_online_devices_sign_meanwhile(owner):
     at = owner.pays("0.01btc")
     listed = owner.devices.run("home", "pending").stderr
-    assert "offline must sign, unless an online device approves" in listed and "owner of phone" not in listed
+    assert "offline is asked to sign (phone may sign instead)" in listed and "owner of phone" not in listed
     owner.approves_on("phone")
     owner.sees_sent(at)
     assert not list(owner.drive.iterdir())
@@ -222,7 +222,7 @@ def test_a_refusal_on_the_phone_stops_it_until_it_is_repeated(owner):
 def test_a_plain_payment_its_bump_and_its_cancellation_can_be_carried(owner):
     screen = at_home(owner.safe, "pay", FRIEND, "0.8btc", *FEE, "--wait", "0s", exit_code=5)
     command = f"assent offline carry {owner.payment()['request_id'][:16]} --out FOLDER"
-    assert "the air-gapped signer offline must sign" in screen and command in screen, screen
+    assert re.search("signer offline is asked to sign .* after a wait", screen) and command in screen, screen
     assert re.search(r"until \d{4}-.*other devices can sign", screen)
     assert re.search(f"(?s){command}.*can sign without offline in", owner.approves_on("phone"))
     at = owner.carries(owner.payment())

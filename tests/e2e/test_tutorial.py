@@ -37,7 +37,7 @@ def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
     waiting = three_devices.people["home"].gives(*large)
     try:
         waiting.answer("Passphrase: ", "the passphrase of home")
-        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)(?=.*still needed by .* must approve)")
+        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)(?=.*still needed by .* are asked to approve)")
         screen = waiting.screen
         for name in ("home", "phone"):
             asked = three_devices.people[name].gives(

@@ -113,7 +113,7 @@ def test_the_app_pays_in_each_tier_and_reconnects_to_a_restored_home(reader):
 
     larger = reader.types("pay", *FEE)
     reader.taps()
-    phone.reads("must approve")
+    phone.reads("owner of “home”")
     assert not reader.btcd("getrawmempool")
     larger.answer("Approve. Type yes: ", "yes")
     reader.sees_paid(larger, BTC // 20)

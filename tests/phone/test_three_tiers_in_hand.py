@@ -42,7 +42,7 @@ def test_the_page_leads_from_nothing_to_a_payment_in_each_tier(reader, looked):
 
     larger = reader.types("pay", *FEE)
     reader.taps()
-    phone.reads("must approve")
+    phone.reads("owner of “home”")
     assert not reader.btcd("getrawmempool")
     larger.answer("Approve. Type yes: ", "yes")
     reader.sees_paid(larger, BTC // 20)

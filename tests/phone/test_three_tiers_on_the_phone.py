@@ -107,7 +107,7 @@ def test_the_largest_payment_can_be_carried_for_days_and_is_paid_without_the_sig
     reopen(phone, worker, hours=48)
     phone.press("50\u202f000\u202f000")
     phone.at("approval")
-    phone.reads("“node2” must be among those who sign")
+    phone.reads("this device signs only together with “node2”")
     phone.unfold()
     phone.reads("it is above 10\u202f000\u202f000")
     looked(phone, "tiers-request")
@@ -144,7 +144,7 @@ def test_on_the_second_day_a_request_needs_neither_the_number_nor_the_signer(tie
     worker.others_approve("node0")
     phone.press("asks to send")
     phone.at("approval")
-    assert "must be among" not in phone.text
+    assert "signs only together" not in phone.text
     phone.press("Approve")
     phone.at("payment")
     worker.others_approve()

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 from handset.standin import PAGE
 from msgspec import to_builtins
+from msgspec.structs import replace
 
 from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
 
@@ -35,6 +36,17 @@ def test_people_come_before_devices_and_only_devices_call_for_a_trip():
         "carry the request to it.",
     ]
     assert said(f"[{answers(TREASURER)}, {answers(cold, TREASURER)}].map(page.needsDevices)") == [False, True]
+
+
+@pytest.mark.parametrize("kind", ["approve", "owner", "connect", "carry", "answer"])
+@pytest.mark.parametrize("need", [0, 2])
+def test_what_a_quorum_can_do_without_is_no_must_and_names_the_alternative(kind, need):
+    act = Act(kind, 1, ("ann",), need=need, is_optional=True, instead=("home", "shop"))
+    acts = answers(act, replace(act, instead=(), is_after_wait=True))
+    now, later = said(f"page.stillLines({acts})")
+    assert "must" not in now + later and "needs" not in now.lower()
+    assert "ann" in now and now.endswith(" Or “home” and “shop” may sign instead.")
+    assert later.endswith(" After a wait, other devices may sign instead.")
 
 
 def test_a_refusal_that_leaves_no_quorum_is_named_and_calls_for_no_trip():

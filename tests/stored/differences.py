@@ -17,7 +17,7 @@ def differences(stored: object, today: object, place: str = "it") -> list[str]:
     """List the stored values that are now missing or different. New fields are allowed."""
     if place.endswith(".reasons") and isinstance(stored, list) and isinstance(today, list):
         today = today[: len(stored)]  # why the earlier tiers did not match follows
-    if place.endswith(".explanation") and stored == "" and str(today).endswith(" must approve"):
+    if place.endswith(".explanation") and stored == "" and re.search(" (must|asked to) approve", str(today)):
         return []  # a payment that waits now says for whom
     if place.endswith(".summary") and isinstance(today, str) and today != stored:
         today = re.sub(r" to \d+ payees?,(?= in a batch)", "", today)

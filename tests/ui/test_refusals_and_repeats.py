@@ -56,7 +56,7 @@ def test_the_same_command_after_a_refusal_warns_everybody_and_needs_her(company)
     shown = screens(company, again)
     assert "REFUSED BEFORE: you refused" in shown["anna"]
     assert all("REFUSED BEFORE: anna refused" in shown[name] for name in ("office", "ben"))
-    assert "this needs the approval of anna" in shown["ben"]
+    assert "will sign this only with the approval of anna" in shown["ben"]
     for name in ("ben", "anna"):
         company(name, "approve", again, "--yes", unlocks=True)
     eventually(lambda: company.btcd("getrawmempool"))
@@ -120,7 +120,7 @@ def test_a_sender_reads_of_the_refusal_before_approving(company):
         page.type("Amount", "240000")
         page.press("Continue")
         page.reads("REFUSED BEFORE: anna refused 250")
-        page.reads("this needs the approval of anna")
+        page.reads("will sign this only with the approval of anna")
         look(page, "draft-refused")
 
 

@@ -91,5 +91,5 @@ def owners_advice(names: list[str], on_phones: Collection[str], command: str, so
     if not (phones and computers):
         return f"{IN_THE_APP if phones else command} on {some}{phones or computers}"
     if some:
-        return f"{some}{', '.join(names)} must approve: {command} on {computers}, or {IN_THE_APP} on {phones}"
+        return f"for {some}{', '.join(names)}: {command} on {computers}, or {IN_THE_APP} on {phones}"
     return f"{command} on {computers}, and {IN_THE_APP} on {phones}"

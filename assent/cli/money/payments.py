@@ -304,7 +304,7 @@ def _verdict(verdict: NodeVerdict) -> str:
     if verdict.decision is None:
         return f"has not answered ({one_line(verdict.reach)})"
     if verdict.approver and LAPSED in verdict.codes:
-        return "the approval no longer counts, and must be given again"
+        return "the approval no longer counts, and can be given again"
     said = with_codes(decided(Decision[verdict.decision.upper()], verdict.codes), verdict.codes)
     return f"{said}; {wait}" if (wait := wait_left(verdict.wait_left_s)) else said
 

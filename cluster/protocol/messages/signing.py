@@ -101,11 +101,12 @@ class SignerWait(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class RoleCount(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How many approvals by people of `role` a node has and needs. An empty role counts different people."""
+    """How many approvals by people of `role` a node has and needs (`policy.verdict.Tally`)."""
 
     role: Annotated[str, Meta(max_length=31, pattern=r"^[a-z0-9-]*\Z")]
     have: Few
     need: Few
+    of_anybody: bool = False
 
 
 class PayeeRefused(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

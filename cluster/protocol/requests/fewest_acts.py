@@ -3,7 +3,7 @@
 A node that is off is the last resort, then one that has not answered or does not say what it waits for. Among the
 other quorums, the fewest approvals win, then the fewest owners, and then the earliest end of a delay. An air-gapped
 signer comes after a node that is off, unless the request was made for it. A node neither signs with, nor counts the
-approval of, anybody who is suspended there.
+approval of, anybody who is suspended there. Each act says whether another quorum could do without it.
 """
 
 from __future__ import annotations
@@ -11,21 +11,28 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import combinations, islice
 from math import comb
-from typing import Literal
 
 from msgspec import structs
 
 from cluster.protocol.messages.kinds import Decision, Verdict
-from cluster.protocol.messages.signing import NO_REPORT, Report, RoleCount, SignerWait
+from cluster.protocol.messages.signing import NO_REPORT, Report, SignerWait
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS, conditions_of
+from cluster.protocol.requests.possible_quorums import (
+    MOST_CHOICES,
+    NODE_ACTS,
+    Candidate,
+    NodeAct,
+    PossibleQuorums,
+    accepted,
+    holders_for,
+    is_accepted,
+)
 from cluster.protocol.requests.still_needed import Act, BudgetsUsed, StillNeeded, sentence
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.channel_wallet import channel_quorum
 from policy.budget.used_up import UsedUp
 from policy.judging.tags import (
     ASK,
@@ -35,15 +42,9 @@ from policy.judging.tags import (
     OWNER_NO,
     awaits_news,
 )
-from policy.quorum import NO_DEMANDS, Conditions, Seat
+from policy.quorum import Conditions, Seat
 
 __all__ = ["Stance", "fewest_acts", "uncounted"]
-
-_MOST_QUORUMS = 300
-"""The most quorums of one size that are compared, the likeliest first. Up to ten nodes, that is all of them."""
-
-_NodeAct = Literal["owner", "connect", "carry", "answer", "unknown"]
-_NODE_ACTS: tuple[_NodeAct, ...] = ("carry", "connect", "answer", "unknown", "owner")
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,37 +93,24 @@ class Stance:
 
 
 @dataclass(frozen=True, slots=True)
-class _Node:
-    name: str
-    participant: int
-    seat: Seat
-    act: _NodeAct | None
-    conditions: Conditions = NO_DEMANDS
-    tallies: tuple[RoleCount, ...] = ()
-    people: tuple[str, ...] = ()
-    delay_ends_ms: int = 0
-    suspended: frozenset[str] = frozenset()
-    wait_ends_ms: int = 0
-
-
-@dataclass(frozen=True, slots=True)
 class _Way:
     """One quorum, with what its nodes and people must do."""
 
-    nodes: dict[_NodeAct, frozenset[str]]
+    nodes: dict[NodeAct, frozenset[str]]
     people: tuple[Act, ...]
     delay_ends_ms: int
     prefers_carrying: bool
 
     @property
     def cost(self) -> tuple[int, ...]:
-        carried, off, silent, unknown, owners = (len(self.nodes[kind]) for kind in _NODE_ACTS)
+        carried, off, silent, unknown, owners = (len(self.nodes[kind]) for kind in NODE_ACTS)
         is_impossible = any(len(act.names) < act.count for act in self.people)
         approvals = owners + sum(act.count for act in self.people)
         trips = 0 if self.prefers_carrying else carried
         choice = sum(len(act.names) for act in self.people)
+        named = sum(act.count for act in self.people if not act.need)
         effort = trips, off, silent + unknown, approvals, owners, carried
-        return is_impossible, *effort, self.delay_ends_ms, -choice
+        return is_impossible, *effort, self.delay_ends_ms, named, -choice
 
 
 def fewest_acts(
@@ -143,12 +131,12 @@ def fewest_acts(
     requester, wallet_id = roster.person_of(subject.client), subject.wallet.wallet_id
     counted = (person for person in roster.people if roster.standing(person.identity, wallet_id).may_act)
     people = {person.name: person.roles for person in counted if person != requester}
-    quorums = _accepted(subject, nodes) or _accepted(subject, _after_waits(nodes))
+    quorums = [*accepted(subject, nodes)] or [*accepted(subject, _after_waits(nodes))]
     suspended = uncounted(roster, stances)
     trusted = [quorum for quorum in quorums if suspended.isdisjoint(node.name for node in quorum)]
     ways = [
         _Way(
-            {kind: frozenset(node.name for node in quorum if node.act == kind) for kind in _NODE_ACTS},
+            {kind: frozenset(node.name for node in quorum if node.act == kind) for kind in NODE_ACTS},
             _people_acts(quorum, people, approvers),
             max((node.delay_ends_ms for node in quorum), default=0),
             prefers_carrying,
@@ -160,8 +148,8 @@ def fewest_acts(
     best = min(ways, key=lambda way: way.cost)
     equal = [way for way in ways if way.cost == best.cost and way.people == best.people]
     acts = (*best.people, *_node_acts(equal, [node.name for node in nodes]))
-    if not all(way.nodes["carry"] for way in ways):
-        acts = tuple(structs.replace(act, is_optional=act.kind == "carry") for act in acts)
+    possible = PossibleQuorums(subject, nodes, people, approvers, suspended)
+    acts = tuple(map(possible.with_alternative, acts))
     budgets = _budgets(stances, suspended) if acts else ()
     return StillNeeded(acts, best.delay_ends_ms or None, "; ".join(map(sentence, acts)), budgets)
 
@@ -191,28 +179,22 @@ def _budgets(stances: Mapping[str, Stance], suspended: Collection[str]) -> tuple
     return tuple(BudgetsUsed(tuple(nodes), why) for why, nodes in names.items())
 
 
-def _accepted(subject: Subject, nodes: list[_Node]) -> list[tuple[_Node, ...]]:
-    return list(filter(_is_accepted, _quorums(subject, nodes)))
-
-
-def _after_waits(nodes: list[_Node]) -> list[_Node]:
+def _after_waits(nodes: list[Candidate]) -> list[Candidate]:
     """Return the nodes as they are when their waits for a node that is suspended there have ended."""
 
-    def after_wait(node: _Node) -> _Node:
+    def after_wait(node: Candidate) -> Candidate:
         barred = {other.seat.role for other in nodes if other.name in node.suspended}
-        if not node.wait_ends_ms or barred.isdisjoint(node.conditions.roles):
-            return node
-        conditions = structs.replace(node.conditions, roles=())
-        return replace(node, conditions=conditions, delay_ends_ms=max(node.delay_ends_ms, node.wait_ends_ms))
+        is_stuck = node.wait_ends_ms and barred.intersection(node.conditions.roles)
+        return node.after_wait() if is_stuck else node
 
     return list(map(after_wait, nodes))
 
 
-def _barred(subject: Subject, nodes: list[_Node]) -> StillNeeded | None:
+def _barred(subject: Subject, nodes: list[Candidate]) -> StillNeeded | None:
     """Return the fewest suspended nodes without which there is no quorum, if only suspensions stop a request."""
     barred = frozenset[str]().union(*(node.suspended for node in nodes))
     trusting = [replace(node, suspended=frozenset()) for node in nodes]
-    choices = [barred.intersection(node.name for node in quorum) for quorum in _accepted(subject, trusting)]
+    choices = [barred.intersection(node.name for node in quorum) for quorum in accepted(subject, trusting)]
     if not (count := min(map(len, choices), default=0)):
         return None
     names = sorted({name for choice in choices if len(choice) == count for name in choice})
@@ -221,16 +203,16 @@ def _barred(subject: Subject, nodes: list[_Node]) -> StillNeeded | None:
 
 
 def _blocked(
-    subject: Subject, roster: Roster, stances: Mapping[str, Stance], willing: list[_Node]
+    subject: Subject, roster: Roster, stances: Mapping[str, Stance], willing: list[Candidate]
 ) -> StillNeeded | None:
     """Return the fewest refusing nodes that the others' conditions demand, if only their refusals stop a request."""
     refusals = {name: stance.codes for name, stance in stances.items() if stance.decision is Decision.REFUSE}
     refusing = [node for node in _willing(subject, roster, {}, ()) if node.name in refusals]
     has_ended = not subject.possible_without(frozenset(node.participant for node in refusing))
     # With `quorum.or_after`, the others may yet sign without a role that they demand now.
-    if has_ended or _is_accepted(willing) or any(stance.signer_wait for stance in stances.values()):
+    if has_ended or is_accepted(willing) or any(stance.signer_wait for stance in stances.values()):
         return None
-    quorums = _accepted(subject, [*willing, *refusing])
+    quorums = accepted(subject, [*willing, *refusing])
     choices = [{node.name for node in quorum} & refusals.keys() for quorum in quorums]
     if not (count := min(map(len, choices), default=0)):
         return None
@@ -247,7 +229,7 @@ def _willing(
     stances: Mapping[str, Stance],
     off: Collection[str],
     air_gapped: Collection[int] = (),
-) -> Iterator[_Node]:
+) -> Iterator[Candidate]:
     """Yield the nodes of the request's spend path that have not refused it."""
     for index in sorted(subject.route.nodes):
         entry = roster.node(subject.wallet.charter.members[index].identity)
@@ -259,22 +241,21 @@ def _willing(
         seat = Seat(entry.role, b"" if stance is None else stance.policy_digest)
         suspended = frozenset[str]() if stance is None else stance.suspended(roster)
         if index in air_gapped:
-            yield _Node(entry.name, index, seat, "carry")
+            yield Candidate(entry.name, index, seat, "carry")
         elif entry.name in off:
-            yield _Node(entry.name, index, seat, "connect", suspended=suspended)
+            yield Candidate(entry.name, index, seat, "connect", suspended=suspended)
         elif stance is None or not _has_judged(stance):
-            yield _Node(entry.name, index, seat, "answer")
+            yield Candidate(entry.name, index, seat, "answer")
         else:
             report = stance.report
             named = tuple(name for name in report.people if any(p.name == name for p in roster.people))
             needs = report.tallies, named, report.delay_ends_s * 1000
+            wait = stance.wait_ends_ms, stance.signer_wait is not None
             act = _own_act(stance, *map(bool, needs))
-            yield _Node(
-                entry.name, index, seat, act, stance.conditions, *needs, suspended, stance.wait_ends_ms
-            )
+            yield Candidate(entry.name, index, seat, act, stance.conditions, *needs, suspended, *wait)
 
 
-def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay: bool) -> _NodeAct | None:
+def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay: bool) -> NodeAct | None:
     """Return what a node that has judged the request needs besides approvers and time."""
     codes, says_whom = set(stance.codes), counts_people or names_people
     if stance.decision is Decision.APPROVE:
@@ -290,42 +271,11 @@ def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay:
     return None if says_whom else "owner"
 
 
-def _quorums(subject: Subject, nodes: list[_Node]) -> Iterator[tuple[_Node, ...]]:
-    route, willing = subject.route, {node.participant for node in nodes}
-    if route.quorums is not None and not subject.is_channel_payment:
-        allowed = (quorum for quorum in subject.quorums or route.quorums if quorum & route.nodes <= willing)
-        yield from (tuple(node for node in nodes if node.participant in quorum) for quorum in allowed)
-        return
-    least = channel_quorum(subject.wallet.charter) if subject.is_channel_payment else route.least
-    roles = {role for node in nodes for role in node.conditions.roles}
-    ranks = (None, *reversed(_NODE_ACTS))
-    barred = {name for node in nodes for name in node.suspended}
-    likeliest = sorted(
-        nodes, key=lambda node: (node.name in barred, node.seat.role not in roles, ranks.index(node.act))
-    )
-    for size in sorted({least, len(roles), len(roles) + 1, *(node.conditions.need_nodes for node in nodes)}):
-        if size >= least:
-            yield from islice(combinations(likeliest, size), _MOST_QUORUMS)
-
-
-def _is_accepted(quorum: Sequence[_Node]) -> bool:
-    if any(other.name in node.suspended for node in quorum for other in quorum):
-        return False
-    seats = [node.seat for node in quorum]
-    # The policy of a node that has not answered is unknown, and may be one that the others accept.
-    unjudged = {seat.role for seat in seats if not seat.policy_digest}
-    for demands in {node.conditions for node in quorum}:
-        policies = tuple(entry for entry in demands.policies if entry[0] not in unjudged)
-        if any(Conditions(demands.need_nodes, demands.roles, demands.never_only, policies).faults(seats)):
-            return False
-    return True
-
-
 def _people_acts(
-    quorum: Sequence[_Node], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
+    quorum: Sequence[Candidate], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
 ) -> tuple[Act, ...]:
     """Return the approvals that a quorum lacks. Nodes at which different people are suspended count apart."""
-    groups: dict[frozenset[str], list[_Node]] = {}
+    groups: dict[frozenset[str], list[Candidate]] = {}
     for node in quorum:
         groups.setdefault(node.suspended.intersection(people), []).append(node)
     acts: list[Act] = []
@@ -341,7 +291,7 @@ def _people_acts(
 
 
 def _lacking(
-    quorum: Sequence[_Node], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
+    quorum: Sequence[Candidate], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
 ) -> tuple[Act, ...]:
     """Return the approvals that nodes lack: those of people whom they name, and then each role's."""
     named = tuple(dict.fromkeys(name for node in quorum for name in node.people))
@@ -350,8 +300,7 @@ def _lacking(
     hardest = {tally.role: tally for tally in tallies}
     roles, by_roles = set(hardest) - {""}, 0
     for role, tally in sorted(hardest.items(), key=lambda item: (not item[0], item[0])):
-        wanted = {role} if role else roles
-        holders = [name for name, held in people.items() if not wanted or wanted.intersection(held)]
+        holders = holders_for(tally, roles, people)
         # The verdict says how many approvals count. If there were more, the oldest have lapsed.
         counted = [name for name in approvers if name in holders and name not in named][: tally.have]
         count = tally.need - tally.have - sum(name in holders for name in named) - (0 if role else by_roles)
@@ -364,16 +313,16 @@ def _lacking(
 
 def _node_acts(ways: Sequence[_Way], order: Sequence[str]) -> Iterator[Act]:
     """Yield what nodes must do on the first way, with the choices that the equally good others leave."""
-    for kind in reversed(_NODE_ACTS):
+    for kind in reversed(NODE_ACTS):
         first = ways[0]
-        rest = [other for other in _NODE_ACTS if other != kind]
+        rest = [other for other in NODE_ACTS if other != kind]
         sets = {
             way.nodes[kind] for way in ways if all(way.nodes[other] == first.nodes[other] for other in rest)
         }
         always = frozenset.intersection(*sets)
         sometimes, count = frozenset.union(*sets) - always, len(first.nodes[kind]) - len(always)
         if len(sets) < min(
-            comb(len(sometimes), count), _MOST_QUORUMS
+            comb(len(sometimes), count), MOST_CHOICES
         ):  # not every choice among them is a quorum
             always, count = first.nodes[kind], 0
         for how_many, names in ((len(always), always), (count, sometimes)):

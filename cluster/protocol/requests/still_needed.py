@@ -16,15 +16,25 @@ _TOO_FEW = {
     True: "suspended approvers do not count",
 }
 
+_DEEDS = {
+    "approve": ("{who}", "approve"),
+    "owner": ("the owner{s} of {who}", "approve"),
+    "carry": ("the air-gapped signer{s} {who}", "sign"),
+    "connect": ("{who}", "take part, but cannot be reached"),
+    "answer": ("{who}", "answer"),
+}
+
 
 class Act(Struct, frozen=True, omit_defaults=True):
-    """Something that `count` of `names` must do. If there are fewer names than that, it cannot be done.
+    """Something that `count` of `names` are to do. If there are fewer names than that, it cannot be done.
 
     People `approve`. Of a node, the `owner` approves, or it must `connect` or `answer`; it is `unknown` if it does not
     say what it waits for. With `need`, this is a demand for approvers of `role` (of any if empty), and has `have`.
-    To an air-gapped signer, somebody must `carry` the request; that `is_optional` if online nodes could sign instead.
+    To an air-gapped signer, somebody must `carry` the request.
     If every quorum needs a node that has refused, its owner must `reconsider`, or its policy has `refused`.
     If every quorum needs a node with which the others do not sign, that is `suspended`.
+    The act `is_optional` unless every possible quorum needs it. `instead` then names nodes that may sign in its place,
+    if any are known, and `is_after_wait` says that they can only once a wait has ended.
     """
 
     kind: Literal[
@@ -38,6 +48,8 @@ class Act(Struct, frozen=True, omit_defaults=True):
     is_optional: bool = False
     has_suspended: bool = False
     """True if too few are left to approve because somebody is suspended."""
+    instead: tuple[str, ...] = ()
+    is_after_wait: bool = False
 
 
 class BudgetsUsed(Struct, frozen=True):
@@ -88,22 +100,20 @@ def sentence(act: Act) -> str:
         return f"no quorum can sign without {who}, which refused; the requester can withdraw the payment"
     if act.kind == "suspended":
         return f"no quorum can sign without {who}, which {'are' if act.count > 1 else 'is'} suspended at another node"
-    if act.kind == "owner":
-        return f"the owner{'s' * (act.count > 1)} of {who} must approve"
     if act.kind == "unknown":
         return f"it is unknown what {who} wait{'s' * (act.count == 1)} for"
-    if act.kind == "carry":
-        instead = ", unless an online device approves instead" * act.is_optional
-        return f"the air-gapped signer{'s' * (act.count > 1)} {who} must sign{instead}"
-    if act.kind == "connect":
-        return f"{who} must take part, but cannot be reached"
-    if not act.need:
-        return f"{who} must {act.kind}"
-    tally = f"{act.have} of {act.need} {_approvers(act.role, act.need)}"
+    tally = f"{act.have} of {act.need} {_approvers(act.role, act.need)}; " * bool(act.need)
     if len(act.names) < act.count:
         left = f"only {_joined(act.names, 'and')}" if act.names else "nobody else"
-        return f"{tally}; {left} can approve, as {_TOO_FEW[act.has_suspended]}"
-    return f"{tally}; {who} must approve"
+        return f"{tally}{left} can approve, as {_TOO_FEW[act.has_suspended]}"
+    actor, deed = _DEEDS[act.kind]
+    actor = actor.format(who=who, s="s" * (act.count > 1))
+    if not act.is_optional:
+        return f"{tally}{actor} must {deed}"
+    others = (
+        f"{_joined(act.instead, 'and') or 'others'} may sign instead{' after a wait' * act.is_after_wait}"
+    )
+    return f"{tally}{actor} {'are' if act.count > 1 else 'is'} asked to {deed} ({others})"
 
 
 def _approvers(role: str, count: int) -> str:

@@ -89,7 +89,9 @@ def _report(result: PolicyJudgement, profile: Profile, facts: Facts, lag_ms: int
     tallies = result.tallies[:MAX_TOLD_PEOPLE]
     ends_ms = 0 if result.wait_until_ms is None else result.wait_until_ms + lag_ms
     return Report(
-        tallies=tuple(RoleCount(it.role, it.have, min(it.need, MAX_TOLD_COUNT)) for it in tallies),
+        tallies=tuple(
+            RoleCount(it.role, it.have, min(it.need, MAX_TOLD_COUNT), it.of_anybody) for it in tallies
+        ),
         people=result.awaited_people[:MAX_TOLD_PEOPLE],
         needs_owner=result.asks_owner and result.outcome is Outcome.WAIT,
         is_catching_up=any(reason.awaits_catch_up for reason in result.reasons),

@@ -18,15 +18,22 @@ function choice(count, all) {
   return count === 1 ? oneOf(all) : t("still.some", { count, names: names(all) });
 }
 
-function ofPeople({ count, names: all, role = "", have = 0, need = 0, has_suspended: hasSuspended }) {
-  const who = choice(count, all.map(visible));
-  if (!need) return t("still.approve", { who });
-  const tally = t(`still.tally.${role === "treasurer" ? role : role ? "role" : "any"}`, { have, count: need, role: visible(role) });
-  return t(all.length < count ? `still.too-few${hasSuspended ? ".suspended" : ""}` : "still.people", { tally, who });
+// Say "must" only of an act that every possible quorum needs. Of another, say who may sign instead.
+function demand({ is_optional: isOptional, instead = [], is_after_wait: isLater }, key, values) {
+  if (!isOptional) return t(key, values);
+  const who = instead.length ? names(instead.map(quoted)) : t("still.others");
+  return `${t(`${key}.optional`, values)} ${t(isLater ? "still.instead.later" : "still.instead", { who })}`;
 }
 
-const ofDevices = ({ kind, count, names: all, is_optional: isOptional }) =>
-  t(isOptional ? "still.carry.optional" : `still.${kind}`, { count, who: choice(count, all.map(quoted)) });
+function ofPeople(act) {
+  const { count, names: all, role = "", have = 0, need = 0, has_suspended: hasSuspended } = act;
+  const who = choice(count, all.map(visible));
+  if (!need) return demand(act, "still.approve", { who });
+  const tally = t(`still.tally.${role === "treasurer" ? role : role ? "role" : "any"}`, { have, count: need, role: visible(role) });
+  return demand(act, all.length < count ? `still.too-few${hasSuspended ? ".suspended" : ""}` : "still.people", { tally, who });
+}
+
+const ofDevices = (act) => demand(act, `still.${act.kind}`, { count: act.count, who: choice(act.count, act.names.map(quoted)) });
 
 // Why devices ask for more than usual, and until when.
 export function budgetLine({ names: all, why: { is_restored: isRestored, until_ms: until, after_date_ms: afterDate } }) {
@@ -42,8 +49,8 @@ export const peopleLines = (still) => peopleActs(still).map(ofPeople);
 export const deviceLines = (still) =>
   [...deviceActs(still).map(ofDevices), still.delay_ends_ms > Date.now() && t("still.delay", { time: moment(still.delay_ends_ms) })].filter(Boolean);
 
-// The air-gapped signers without which nothing is signed, whichever device's rules demand them.
-export const tripLines = (answers) => (stillOf(answers)?.acts ?? []).filter((act) => act.kind === "carry" && !act.is_optional).map(ofDevices);
+// The air-gapped signers without which nothing is signed for now, whichever device's rules demand them.
+export const tripLines = (answers) => (stillOf(answers)?.acts ?? []).filter((act) => act.kind === "carry" && (!act.is_optional || act.is_after_wait)).map(ofDevices);
 
 // The first device's sentence about a payment that waits for approvals, or "".
 export const toldBy = (payment) => (payment?.status === "awaiting_approval" && payment.explanation ? withoutCommands(payment.explanation) : "");

@@ -259,7 +259,7 @@ def test_a_phone_is_not_told_to_run_a_command(world: World, asked: SigningView, 
     view.nodes[keys[2]] = node(ASK)
     verdicts.events(view)
     [advice] = verdicts.approval_advice(view)
-    assert advice.startswith("1 of node1, node2 must approve: run `assent approve ")
+    assert advice.startswith("for 1 of node1, node2: run `assent approve ")
     assert advice.endswith("` on node2, or approve it in the app on node1")
 
 

@@ -73,13 +73,13 @@ def test_no_terminal_shows_it_as_an_approval(company):
     for approvals in (at_node(company), approvals_at_approver(bob, bob.views[company.request_id])):
         assert approval_rows(approvals, company.world.people) == [
             "  people who approved: bob",
-            "  approvals that no longer count, and must be given again: ann",
+            "  approvals that no longer count, and can be given again: ann",
             f"  the approval of bob counts until {local_date(bob.views[company.request_id].body.said_at_ms + DAY_MS)}",
             "  still needed: 1 of 2 treasurers; ann or tom must approve",
         ]
     verdicts.events(company.view)
     assert list(map(_verdict, verdicts.replies())) == [
-        "the approval no longer counts, and must be given again",
+        "the approval no longer counts, and can be given again",
         "approves",
     ]
 

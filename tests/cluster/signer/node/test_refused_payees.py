@@ -120,7 +120,7 @@ def test_every_screen_warns_for_ninety_days():
     again = office.pay((OTHER, 9_000), (STRANGER, 1_000), coins="b")
     [at_node], [at_bob], [at_ann] = (office.warnings(again, name) for name in ("node0", "bob", "ann"))
     assert at_node.startswith(f"REFUSED BEFORE: ann refused 40_000sat to {ADDRESS} at 20")
-    assert at_node.endswith("this needs the approval of ann")
+    assert at_node.endswith("node0, node1, node2 will sign this only with the approval of ann")
     assert at_bob.startswith(at_node.partition(";")[0] + " (according to node")
     assert at_ann == at_node.replace("ann refused", "you refused").replace(
         "the approval of ann", "your approval"

@@ -43,8 +43,8 @@ def test_a_policy_that_demands_the_signer_asks_for_a_round_trip(world):
 @pytest.mark.parametrize(
     ("locktime", "text"),
     [
-        (100, "the air-gapped signer node2 must sign, unless an online device approves instead"),
-        (0, "the owner of node1 must approve"),
+        (100, "the air-gapped signer node2 is asked to sign (node1 may sign instead)"),
+        (0, "the owner of node1 is asked to approve (node2 may sign instead)"),
     ],
 )
 def test_otherwise_only_a_payment_that_was_made_for_it_does(locktime, text):
