@@ -1,8 +1,6 @@
 """The names that `import assent` offers. `__init__.pyi` lists the same for type checkers. None is ever removed."""
 
 from assent._client.addresses.addresses import NewAddress
-from assent._client.books.channels import ChannelFunds
-from assent._client.books.holdings import Balance, HistoryEntry, Utxo
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus
 from assent._client.channels.payments.choosing import Via
@@ -30,21 +28,9 @@ from assent._client.payment_state.event_log import (
     EventType,
     WalletEvent,
 )
-from assent._client.payment_state.model import InvoiceStage, Status
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.commands.dry_run import Forecast, Preview
-from assent._client.payments.results.output_info import OutputInfo
-from assent._client.payments.results.results import (
-    AttemptInfo,
-    ChannelPayment,
-    InvoiceProgress,
-    Outcome,
-    PaymentInfo,
-    PaymentResult,
-)
 from assent._client.proofs.address import ProvenAddress
 from assent._client.proofs.reserves import ProvenReserves
-from assent._client.signing.verdicts import NodeVerdict
 from assent._orders import Payees
 from assent._owner import Node
 from assent._results import InvoiceReceipt, SignedPsbt
@@ -86,9 +72,28 @@ from cluster.admin.pending import (
 )
 from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import NodeStatus
-from cluster.io.walletdb.states import OnChain
-from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.protocol.records.payment_terms import (
+    InvoiceStage,
+    OnChain,
+    Origin,
+    Outcome,
+    PaymentKind,
+    Role,
+    Status,
+    StopReason,
+)
 from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.requests.payment_results import (
+    AttemptInfo,
+    ChannelPayment,
+    InvoiceProgress,
+    NodeVerdict,
+    OutputInfo,
+    PayeeTexts,
+    PaymentInfo,
+    PaymentResult,
+)
+from cluster.protocol.requests.wallet_results import Balance, ChannelFunds, HistoryEntry, Utxo
 from cluster.protocol.wallets.leaf_locks import LeafOpening
 from cluster.protocol.wallets.leaf_warnings import LeafWarning
 

@@ -12,7 +12,6 @@ from assent._calls import UnlockedKeys, check_seconds, check_type, locate
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.books import holdings
 from assent._client.books.export import csv_lines
-from assent._client.books.holdings import Balance, HistoryEntry, Utxo
 from assent._client.books.labels import set_label
 from assent._client.books.unpaid_reports import confirmed_export, confirming_absence
 from assent._client.channels import overview as channel_overview
@@ -67,6 +66,7 @@ from cluster.protocol.inputs.destinations import check_has_amount
 from cluster.protocol.inputs.sources import names_source, read_source
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.wallet_results import Balance, HistoryEntry, Utxo
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["Wallet"]

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from msgspec import convert, msgpack
 
 from assent_migrations.sentences import kind_of_wait
 from cluster.protocol.requests.conditions import PaymentCondition, condition_of_waits
-from cluster.protocol.requests.wallet_payloads import Funds, Overview, TransactionShown, UnfinishedShown
+from cluster.protocol.requests.wallet_payloads import Overview
 from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["stored_overview"]
@@ -17,11 +17,14 @@ __all__ = ["stored_overview"]
 _LEAF_WARNINGS, _CONDITION, _PAID_RATE = 331, 341, 347
 """The numbers of the fields that release 15 kept in tails."""
 
-_FUNDS_FIELDS, _ATTEMPT_FIELDS, _PAYMENT_FIELDS = 7, 9, 22
-"""How many fields came before the tail."""
-
-_EXPLANATION, _ATTEMPTS = 5, 17
-"""The positions of two fields of a payment."""
+_FUNDS = "available_sats reserved_sats unconfirmed_sats frozen_sats in_swaps_sats ready_sats waiting_sats"
+_ATTEMPT = "txid role leaf fee_sats rate_kvb signed broadcast confirmations stopped"
+_INVOICE = "stage payment_hash swap refund_height preimage"
+_PAYMENT = (
+    "id key kind status reason explanation final confirmations txid summary outputs note origin device created_ms "
+    "deadline_ms replaces attempts approvals request_id number invoice"
+)
+"""Today's names of the fields that came before the tails, in their stored order."""
 
 _SIGNED = ("signed", "waiting", "confirmed")
 
@@ -32,51 +35,91 @@ def stored_overview(things: Mapping[str, bytes], charter: Charter) -> tuple[int,
     try:
         if raw := things.get(f"overview/{wallet_id}"):
             at_ms, fields = msgpack.decode(raw)
-            return at_ms, _from_tails(fields, charter)
+            return at_ms, _from_tails(fields, charter, _moves(things.get(f"moves/{wallet_id}"), charter))
         if raw := things.get(f"holdings/{wallet_id}"):
             at_ms, fields = msgpack.decode(raw)
-            return at_ms, _from_holdings(fields)
+            return at_ms, _from_holdings(fields, charter)
     except (ValueError, TypeError, IndexError):  # the next refresh replaces it
         pass
     return None
 
 
-def _from_holdings(fields: list[Any]) -> Overview:
+def _from_holdings(fields: list[Any], charter: Charter) -> Overview:
     """Convert what releases 2 and 3 stored. Their history also listed the payments that were not signed yet."""
     _, ready_sats, waiting_sats, height, tip_s, trouble, _, entries = fields
-    history = []
-    unfinished = []
-    for txid, sats, at_s, state, words in entries:
-        if state in _SIGNED:
-            history.append(TransactionShown(txid, sats, None, 0, at_s, state, words, ""))
-        else:
-            unfinished.append(UnfinishedShown(txid, state, words))
-    funds = Funds(ready_sats, 0, waiting_sats, 0, 0, ready_sats, waiting_sats)
-    return Overview(funds, height, tip_s, trouble, (), tuple(history), 0, unfinished=tuple(unfinished))
+    signed = [
+        [txid, sats, None, 0, at_s, state, words, ""]
+        for txid, sats, at_s, state, words in entries
+        if state in _SIGNED
+    ]
+    unfinished = [[txid, state, words] for txid, _, _, state, words in entries if state not in _SIGNED]
+    funds = [ready_sats, 0, waiting_sats, 0, 0, ready_sats, waiting_sats]
+    return _from_tails(["overview", funds, height, tip_s, trouble, [], signed, 0, 0, unfinished], charter, ())
 
 
-def _from_tails(fields: list[Any], charter: Charter) -> Overview:
-    tag, funds, height, tip_s, trouble, payments, *rest = fields
+def _from_tails(fields: list[Any], charter: Charter, moves: Collection[str]) -> Overview:
+    tag, funds, height, tip_s, trouble, payments, history, left_out, synced_s, unfinished = _split(
+        fields, 10
+    )[0]
+    freshness = _named(
+        "height tip_time synced_time trouble", [height, tip_s or None, synced_s or None, trouble]
+    )
     listed = [_payment(payment) for payment in payments]
-    return convert([tag, _funds(funds, charter), height, tip_s, trouble, listed, *rest], Overview)
+    entries = [_entry(entry, moves) for entry in history]
+    unsent = [_named("txid state summary", entry) for entry in unfinished or ()]
+    return convert([tag, _balance(funds, charter), freshness, listed, entries, left_out, unsent], Overview)
 
 
-def _funds(stored: list[Any], charter: Charter) -> list[Any]:
-    fields, tail = _split(stored, _FUNDS_FIELDS)
-    warnings = [[charter.leaves[index].name, *rest] for index, *rest in tail.get(_LEAF_WARNINGS, ())]
-    return [*fields, 0, warnings]
+def _moves(raw: bytes | None, charter: Charter) -> Collection[str]:
+    """Return the txids that open or close a channel, which were stored apart."""
+    wallets = msgpack.decode(raw)[1] if raw else ()
+    return next((wallet[8] for wallet in wallets if wallet[0] == charter.name), ())
 
 
-def _payment(stored: list[Any]) -> list[Any]:
-    fields, tail = _split(stored, _PAYMENT_FIELDS)
-    fields[_ATTEMPTS] = [_attempt(attempt) for attempt in fields[_ATTEMPTS]]
-    condition, perhaps_paid = tail.get(_CONDITION) or (_condition_in(fields[_EXPLANATION]), False)
-    return [*fields, condition or None, perhaps_paid]
+def _balance(stored: list[Any], charter: Charter) -> dict[str, Any]:
+    fields, tail = _split(stored, len(_FUNDS.split()))
+    warnings = [
+        _named("leaf sats open_sats opens_time is_relative", [charter.leaves[index].name, *rest, False])
+        for index, *rest in tail.get(_LEAF_WARNINGS, ())
+    ]
+    return _named(_FUNDS, fields) | {"wallet": charter.name, "leaf_warnings": warnings}
 
 
-def _attempt(stored: list[Any]) -> list[Any]:
-    fields, tail = _split(stored, _ATTEMPT_FIELDS)
-    return [*fields, tail.get(_PAID_RATE) or None]
+def _entry(stored: list[Any], moves: Collection[str]) -> dict[str, Any]:
+    txid, sats, fee_sats, height, at_s, state, label, payment_id = stored
+    return _named("txid sats fee_sats time label", [txid, sats, fee_sats, at_s, label]) | {
+        "height": height if state == "confirmed" else None,
+        "reverted": state == "reverted",
+        "unsent": state == "signed",
+        "payment": payment_id or None,
+        "channel_kind": ("channel-close" if sats > 0 else "channel-open") if txid in moves else "",
+    }
+
+
+def _payment(stored: list[Any]) -> dict[str, Any]:
+    fields, tail = _split(stored, len(_PAYMENT.split()))
+    payment = _named(_PAYMENT, fields)
+    condition, perhaps_paid = tail.get(_CONDITION) or (_condition_in(payment["explanation"]), False)
+    if invoice := payment["invoice"]:
+        payment["invoice"] = _named(_INVOICE, [invoice[0].replace("-", "_"), *invoice[1:]])
+    return payment | {
+        "outputs": [_named("address sats name", output) for output in payment["outputs"]],
+        "attempts": [_attempt(attempt) for attempt in payment["attempts"]],
+        "approvals": [
+            _named("node reach decision codes approver", verdict) for verdict in payment["approvals"]
+        ],
+        "condition": condition or None,
+        "perhaps_paid": perhaps_paid,
+    }
+
+
+def _attempt(stored: list[Any]) -> dict[str, Any]:
+    fields, tail = _split(stored, len(_ATTEMPT.split()))
+    return _named(_ATTEMPT, fields) | {"paid_rate_kvb": tail.get(_PAID_RATE) or None}
+
+
+def _named(names: str, values: list[Any]) -> dict[str, Any]:
+    return dict(zip(names.split(), values, strict=False))
 
 
 def _split(stored: list[Any], count: int) -> tuple[list[Any], dict[int, Any]]:

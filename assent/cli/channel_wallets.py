@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 
-from assent._client.books.holdings import Balance, balance
+from assent._client.books.holdings import balance
 from assent._client.channels.current_capacity import current_capacity
 from assent._client.channels.overview import channel_wallet_ids
 from assent._client.channels.stored_capacity import Capacity, read_capacity
@@ -21,6 +21,7 @@ from cluster.errors import ChainError, ClusterError, ConfigError, UsageError, on
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened
+from cluster.protocol.requests.wallet_results import Balance
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = [

@@ -6,7 +6,6 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from assent._client.books.holdings import Balance, Utxo
 from assent._client.channels.invoices.invoices import OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut
 from assent._client.channels.results import Channel, ChannelWallet
@@ -17,6 +16,7 @@ from assent._client.payments.programs.accepting import MAX_PAYEES
 from assent._client.payments.results.results import Outcome, PaymentInfo
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_KEY_CHARS, MAX_NAME_CHARS
+from cluster.protocol.requests.wallet_results import Balance, Utxo
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = [

@@ -48,7 +48,7 @@ PUBLIC_NAMES = {
     "WalletEntry": "Wallet",
     "WalletEvent": "Event",
     "assent._device.monitoring.readings.Role": "ProcessRole",
-    "cluster.protocol.records.payments.Role": "AttemptRole",
+    "cluster.protocol.records.payment_terms.Role": "AttemptRole",
 }
 """The schemas whose name in the document differs from that of their class. Generated clients depend on these."""
 
@@ -115,6 +115,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "broadcast": "True if it is mined, or if the network has accepted it and nothing has replaced it.",
         "confirmations": "The number of its confirmations.",
         "stopped": "Why this transaction was given up, if it was.",
+        "refused_by": "The nodes and approvers who refused it, unless it is signed.",
     },
     "BalanceReply": {
         "": "A wallet's balance. Each coin counts in exactly one of the five sums from `available_sats` on.",
@@ -288,7 +289,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "deadline_ms": "When it fails unless it has been broadcast, in Unix milliseconds.",
         "replaces": "The id of the stopped payment that it retries, if any.",
         "attempts": "Its transactions, oldest first. A queued payment may have none.",
-        "approvals": "The latest answers to its newest signing request.",
+        "approvals": "The latest answers to its open signing request, or else to the one that got it signed.",
         "number": "The number that approvers may have to type, if this token started the payment.",
         "label": "The owner's label, which approvers do not see.",
         "invoice": "Set if it pays a Lightning invoice.",
@@ -300,6 +301,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "equal_elsewhere": "While it is open, the txid of another client's transaction that pays the same.",
         "condition": "What `status` leaves open, or null.",
         "payee_texts": "What the server of a Lightning address or an LNURL sent with the invoice, or null.",
+        "stays_in_wallet": "True if its signed transaction pays only this wallet and the fee.",
     },
     "PaymentKind": {"": "What a payment is for. Those of this API are `pay` or `invoice`."},
     "PaymentList": {
@@ -368,6 +370,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "ready": "True if it has enough confirmations to be spent.",
         "promised": "True if an open payment will spend it.",
         "leaves": "When each recovery leaf with a timelock opens for it.",
+        "use": "The sum of the balance that has it: `available`, `reserved`, `frozen` or `unconfirmed`.",
     },
     "WalletEntry": {
         "": "A wallet.",
@@ -392,6 +395,6 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
     **CHANNEL_SCHEMAS,
     "WalletList": {"": "The wallets that a token may use.", "wallets": "The wallets."},
     "assent._device.monitoring.readings.Role": {"": "One of a device's processes."},
-    "cluster.protocol.records.payments.Role": {"": "What a transaction of a payment is for."},
+    "cluster.protocol.records.payment_terms.Role": {"": "What a transaction of a payment is for."},
 }
 """By the name of each class: the text of its schema under "", and those of its fields."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any
 
 import msgspec
@@ -9,6 +10,7 @@ import msgspec
 from assent.http.bodies import ChannelId, ErrorReply, Nothing, PaymentHash, PaymentId
 from assent.http.descriptions import ERRORS, EXAMPLES, INTRODUCTION, PUBLIC_NAMES, SCHEMAS
 from assent.http.routes import JSON, ROUTES, Route
+from cluster.protocol.requests import payment_results, wallet_results
 
 __all__ = ["openapi_document"]
 
@@ -17,6 +19,10 @@ _Json = dict[str, Any]
 _API_VERSION = "1"
 _PREFIX = "#/components/schemas/"
 _ERROR = {"$ref": _PREFIX + "Error"}
+
+_BOUNDS = frozenset({"minimum", "maximum", "maxLength", "maxItems", "pattern"})
+_RESULTS = frozenset({"BalanceReply", *dir(payment_results), *dir(wallet_results)})
+"""The schemas whose bounds are for other devices, and no promise to programs."""
 
 _PATH_PARAMETERS = {
     "name": ("The wallet's name.", {"type": "string", "minLength": 1}),
@@ -35,7 +41,10 @@ def openapi_document() -> _Json:
     """Return the document. This needs neither the extra `http` nor a data directory."""
     kinds = [kind for route in ROUTES for kind in (route.reply, route.body, route.query) if kind is not None]
     _, generated = msgspec.json.schema_components([*kinds, ErrorReply], ref_template=_PREFIX + "{name}")
-    schemas = {_public(name): _described(name, _renamed(schema)) for name, schema in generated.items()}
+    schemas = {
+        _public(name): _described(name, _renamed(schema, _BOUNDS if name in _RESULTS else ()))
+        for name, schema in generated.items()
+    }
     paths: _Json = {}
     for route in ROUTES:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schemas)
@@ -57,13 +66,13 @@ def _public(name: str) -> str:
     return PUBLIC_NAMES.get(name, name)
 
 
-def _renamed(value: Any) -> Any:
-    """Return a copy of a schema whose references use the public names."""
+def _renamed(value: Any, left_out: Collection[str]) -> Any:
+    """Return a copy of a schema whose references use the public names, without the keywords `left_out`."""
     if isinstance(value, dict):
         if isinstance(reference := value.get("$ref"), str):
             return {**value, "$ref": _PREFIX + _public(reference.removeprefix(_PREFIX))}
-        return {key: _renamed(inner) for key, inner in value.items()}
-    return [_renamed(inner) for inner in value] if isinstance(value, list | tuple) else value
+        return {key: _renamed(inner, left_out) for key, inner in value.items() if key not in left_out}
+    return [_renamed(inner, left_out) for inner in value] if isinstance(value, list | tuple) else value
 
 
 def _described(name: str, schema: _Json) -> _Json:

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from msgspec import convert
 from msgspec.structs import asdict, replace
 
-from assent._client.books.channel_rows import ChannelRows
 from assent._client.books.channels import channel_funds
 from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
 from assent._client.channels.results import Channel, ChannelPhase, ChannelWallet
@@ -27,17 +26,14 @@ from cluster.protocol.requests.channel_payloads import (
     MAX_WARNINGS,
     AbilitiesShown,
     AbilityShown,
-    ChannelFundsShown,
     ChannelMemberShown,
     ChannelShown,
     ChannelsShown,
     ChannelWalletShown,
     WalletAbilities,
-    WalletChannelFunds,
 )
-from cluster.protocol.requests.phone_requests import MAX_HISTORY
 
-__all__ = ["abilities_shown", "funds_shown", "unanswered", "wallet_shown"]
+__all__ = ["abilities_shown", "unanswered", "wallet_shown"]
 
 _ENDED = (ChannelPhase.CLOSED, ChannelPhase.FAILED)
 
@@ -54,16 +50,6 @@ def abilities_shown(datadir: DataDir, keys: ConnectionKeys) -> AbilitiesShown:
             listed.append(wallet_shown(wallet))
             abilities.append(_abilities(wallet, _sums(datadir, name)))
     return AbilitiesShown(ChannelsShown(tuple(listed)), tuple(abilities))
-
-
-def funds_shown(datadir: DataDir) -> ChannelFundsShown:
-    """Return what is ours in the channels of each wallet, without asking a host."""
-    wallets = []
-    for name in list(stored_channel_wallets(datadir))[:MAX_CHANNEL_WALLETS]:
-        with _ledger(datadir, name) as ledger:
-            if funds := channel_funds(ledger):
-                wallets.append(WalletChannelFunds(name, **asdict(funds), moves=_moves(ledger)))
-    return ChannelFundsShown(tuple(wallets))
 
 
 def unanswered(names: Iterable[str], code: str) -> AbilitiesShown:
@@ -113,12 +99,6 @@ def _sums(datadir: DataDir, name: str) -> tuple[int, ...]:
     with _ledger(datadir, name) as ledger:
         funds = channel_funds(ledger)
     return () if funds is None else (funds.opening_sats, funds.in_flight_sats, funds.closing_sats)
-
-
-def _moves(ledger: Ledger) -> tuple[str, ...]:
-    moves = {txid for txid, transfer in ChannelRows(ledger).transfers.items() if transfer.sats}
-    newest = ledger.book.rows("SELECT txid FROM tx ORDER BY height IS NULL DESC, height DESC")
-    return tuple(txid[::-1].hex() for (txid,) in newest if txid in moves)[:MAX_HISTORY]
 
 
 @contextmanager

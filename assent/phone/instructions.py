@@ -368,7 +368,7 @@ def _naming(wallet: SyncedWallet, device: str, payment_id: bytes) -> Iterator[No
         yield
     except ClusterError as error:
         if isinstance(earlier := error.facts.get("payment"), PaymentInfo):
-            error.facts = {"payment": shown_info(earlier, device)}
+            error.facts = {"payment": shown_info(earlier, device), "is_shown": True}
         elif "payment" not in error.facts and wallet.ledger.index.load(payment_id) is not None:
-            error.facts = {"payment": shown_payment(wallet, device, payment_id)}
+            error.facts = {"payment": shown_payment(wallet, device, payment_id), "is_shown": True}
         raise

@@ -8,8 +8,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from assent._client.channels.invoices.invoices import (
     InvoiceWish,
     OwnInvoice,
@@ -25,7 +23,6 @@ from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.receivable import theft_warning
 from assent._client.datadir.held_programs import hold_of
 from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.order import Order
@@ -37,7 +34,7 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
-from assent.phone.reports import HERE, failed, is_own, short
+from assent.phone.reports import HERE, MOST_BYTES, failed, fitting, is_own, shown_info
 from assent.phone.sources import confirmed_order, fetched_order
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
@@ -45,12 +42,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.requests import invoice_payloads as payloads
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
+from cluster.protocol.requests.payment_results import PayeeTexts
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
-from cluster.protocol.requests.wallet_payloads import Failed, PayeeTextsShown, Payload
+from cluster.protocol.requests.wallet_payloads import Failed, Payload
 
 __all__ = [
     "DeviceLightning",
@@ -63,12 +60,6 @@ __all__ = [
 
 _MOST_SEARCHED = 200
 """How many of the newest payments are searched for a device's unpaid ones."""
-
-_MOST_BYTES = MAX_RELAYED_BYTES - 4096
-"""What the overviews of all wallets may take of one signed answer."""
-
-_MOST_ADDRESS_CHARS = 400
-"""How much of the end of a Lightning address is sent. The end has the domain."""
 
 
 class _Quoted(NamedTuple):
@@ -91,7 +82,7 @@ class QuotedWithTexts(Payload, frozen=True, tag="quoted-with-texts"):
     """A quote with all that its server sent, because the dashboard stores its payment itself. No page gets `texts`."""
 
     found: payloads.FetchedInvoice
-    texts: PayeeTextsShown
+    texts: PayeeTexts
 
 
 class InvoiceAnswer(Payload, frozen=True):
@@ -110,7 +101,7 @@ def answer_dashboard(datadir: DataDir, keys: ConnectionKeys, name: str, wish_hex
     result = lightning.answer(name, wish)
     found = result.found if isinstance(result, payloads.SourceQuoted) else None
     if isinstance(found, payloads.FetchedInvoice) and (texts := lightning.texts.get(found.token)):
-        return encode(InvoiceAnswer(QuotedWithTexts(found, _texts_shown(texts))))
+        return encode(InvoiceAnswer(QuotedWithTexts(found, texts)))
     return encode(InvoiceAnswer(result))
 
 
@@ -133,7 +124,7 @@ class DeviceLightning:
         """Answer a request that came by the wallet `name`."""
         if isinstance(wish, payloads.GetLightning):
             names = list(stored_channel_wallets(self.datadir))[:MAX_CHANNEL_WALLETS]
-            shown = (_fitting(self._overview(holder), _MOST_BYTES // len(names)) for holder in names)
+            shown = (self._overview(holder, MOST_BYTES // len(names)) for holder in names)
             return payloads.LightningShown(tuple(shown))
         if isinstance(wish, payloads.QuoteInvoice):
             with self._opened(name) as (_, wallet):
@@ -172,19 +163,16 @@ class DeviceLightning:
             cancel_invoice(client, wallet, invoice.payment_hash)
         return find_invoice(wallet, invoice.payment_hash)
 
-    def _overview(self, holder: str) -> payloads.LightningWalletShown:
+    def _overview(self, holder: str, most_bytes: int) -> payloads.LightningWalletShown:
         sendable_msat = receivable_msat = None
         with suppress(ClusterError):  # the list of channels says why
             fetched = fetch_channel_wallet(self.datadir, self.keys, holder)
             sendable_msat, receivable_msat = fetched.sendable_msat, fetched.receivable_msat
         with self._opened(holder) as (_, wallet):
             newest = page_of_payments(wallet, payloads.MAX_RECENT).payments
-            payments = tuple(
-                self._payment_shown(replace(info, payee_texts=None))
-                for info in newest
-                if info.channel is not None
-            )
             invoices = tuple(map(_invoice_shown, list_invoices(wallet, payloads.MAX_RECENT)))
+        by_channel = [info for info in newest if info.channel is not None]
+        payments = fitting(by_channel, self.device, most_bytes - len(encode(invoices)))
         return payloads.LightningWalletShown(holder, sendable_msat, receivable_msat, payments, invoices)
 
     def _quote_source(
@@ -289,23 +277,7 @@ class DeviceLightning:
     def _payment_shown(self, info: PaymentInfo) -> payloads.ChannelPaymentShown:
         if info.channel is None:
             raise UsageError(f"payment {info.id[:12]} does not use channels", code="unknown-payment")
-        address = "" if info.source is None or info.source.startswith("offer:") else info.source
-        return payloads.ChannelPaymentShown(
-            id=info.id,
-            invoice=info.channel.invoice,
-            status=info.status.replace("_", "-"),
-            explanation=short(info.explanation),
-            note=info.note,
-            created_ms=info.created_ms,
-            max_fee_msat=info.channel.max_fee_msat,
-            fee_msat=info.channel.fee_msat,
-            preimage=_preimage(info),
-            request_id=info.request_id,
-            number=info.number if is_own(info, self.device) else None,
-            perhaps_paid=info.perhaps_paid,
-            address=address[-_MOST_ADDRESS_CHARS:],
-            payee_texts=None if info.payee_texts is None else _texts_shown(info.payee_texts),
-        )
+        return payloads.ChannelPaymentShown(shown_info(info, self.device))
 
     @contextmanager
     def _opened(self, name: str) -> Iterator[tuple[ClientSession, SyncedWallet]]:
@@ -324,17 +296,6 @@ def _quoted_texts(fetched: Fetched, wish: payloads.PaySource) -> PayeeTexts | No
     if fetched is None or (fetched.asked, fetched.invoice) != (wish.asked, wish.invoice):
         raise StalePlan("this is not the invoice that was quoted; enter the payment again")
     return fetched.texts
-
-
-def _texts_shown(texts: PayeeTexts) -> PayeeTextsShown:
-    return PayeeTextsShown(texts.description, texts.message, texts.url)
-
-
-def _fitting(shown: payloads.LightningWalletShown, most_bytes: int) -> payloads.LightningWalletShown:
-    """Leave out the oldest payments until the overview fits. The wallet's own invoices always do."""
-    while shown.payments and len(encode(shown)) > most_bytes:
-        shown = replace(shown, payments=shown.payments[:-1])
-    return shown
 
 
 def _preimage(info: PaymentInfo) -> str | None:

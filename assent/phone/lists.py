@@ -4,25 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from assent._client.addresses.payee_names import learn_from_own_node
 from assent._client.books import holdings
-from assent._client.payment_state.leaf_openings import LeafOpenings
-from assent._client.payments.drafting.coins import Use, classify
 from assent._client.syncing.state import SyncedWallet
 from assent.phone.reports import short
-from cluster.io.walletdb.database import Utxo
+from cluster.protocol.requests.bounds import MAX_LISTED
 from cluster.protocol.requests.list_payloads import (
     COINS_PER_PAGE,
-    CoinShown,
     CoinsShown,
     GetCoins,
-    LeafOpeningShown,
     ListResult,
     ListWish,
     NameShown,
     NamesShown,
 )
-from cluster.protocol.requests.wallet_payloads import MAX_LISTED
 from taproot import address_to_script, script_to_address
 
 __all__ = ["listed", "payee_names"]
@@ -47,21 +44,12 @@ def payee_names(wallet: SyncedWallet) -> NamesShown:
 
 def _coins(wallet: SyncedWallet, skip: int) -> CoinsShown:
     holdings.require_known(wallet)
-    coins, labels = classify(wallet, wallet.ledger.state()), wallet.labels
-    openings = LeafOpenings.of(wallet.ledger, wallet.source)
-
-    def shown(use: Use, held: Utxo) -> CoinShown:
-        point, address = held.coin.outpoint, wallet.book.wallet.address(held.coin.path)
-        label = labels.get("output", str(point)) or labels.get("addr", address)
-        use = Use.FROZEN if use is Use.AVAILABLE and coins.is_refused(point) else use
-        txid, sats = point.txid[::-1].hex(), held.coin.amount_sats
-        leaves = tuple(LeafOpeningShown(it.leaf, it.is_open, it.opens_time) for it in openings.of_coin(held))
-        return CoinShown(txid, point.vout, sats, address, short(label), held.confirmations, use.value, leaves)
-
-    found = [(use, held) for use, group in coins.by_use.items() for held in group]
-    found.sort(key=lambda pair: (-pair[1].coin.amount_sats, str(pair[1].coin.outpoint)))
-    page = tuple(shown(*pair) for pair in found[skip : skip + COINS_PER_PAGE])
-    return CoinsShown(page, len(found), sum(map(coins.total_sats, Use)), short(wallet.trouble))
+    unspent = sorted(wallet.book.coins(), key=lambda held: (-held.coin.amount_sats, str(held.coin.outpoint)))
+    page = holdings.utxos(wallet, unspent[skip : skip + COINS_PER_PAGE])
+    coins = tuple(replace(coin, label=short(coin.label)) for coin in page)
+    return CoinsShown(
+        coins, len(unspent), sum(held.coin.amount_sats for held in unspent), short(wallet.trouble)
+    )
 
 
 def _names(wallet: SyncedWallet) -> Iterator[NameShown]:

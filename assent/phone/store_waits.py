@@ -7,21 +7,22 @@ from concurrent.futures import Future
 from msgspec.structs import replace
 
 from assent._client.keeping import NotKept
+from assent._client.payments.results.confirming import unconfirmed
 from assent._client.store_gate import NOT_PAID, StoreGate
+from cluster.protocol.records.payment_terms import Status
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
 from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
-from cluster.protocol.requests.channel_payloads import GetAbilities, GetChannelFunds
+from cluster.protocol.requests.channel_payloads import GetAbilities
 from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
 from cluster.protocol.requests.list_payloads import ListWish
+from cluster.protocol.requests.payment_results import PaymentInfo, PaymentResult
 from cluster.protocol.requests.phone_requests import Result, Wish
 
 __all__ = ["held_answer"]
 
-_NeverWaiting = (
-    payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetAbilities | GetChannelFunds
-)
+_NeverWaiting = payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetAbilities
 """The requests whose answers acknowledge nothing. Any other waits, also one that is added later."""
 
 _CANCELLATION_OBSTACLES = frozenset(
@@ -42,9 +43,6 @@ _CANCELLATION_OBSTACLES = frozenset(
 """The errors that tell an owner how else to cancel a payment, and do not say that it has ended."""
 
 _UNCONFIRMED = "the state store does not answer, so this status is not confirmed"
-_STOP_UNCONFIRMED = (
-    "it is stopped here, but the state store does not confirm that now; do not pay it again yet"
-)
 
 
 def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Future[None] | None]:
@@ -61,6 +59,8 @@ def held_answer(gate: StoreGate, wish: Wish, result: Result) -> tuple[Result, Fu
         # People pick the payment to cancel from these lists, so those cannot depend on the store.
         if _is_confirmed_soon(gate):
             return result, None
+        if isinstance(result, payloads.Overview):
+            result = replace(result, earlier=tuple(map(_unconfirmed, result.earlier)))
         return replace(result, payments=tuple(map(_unconfirmed, result.payments))), None
     if isinstance(result, BooksPart) and isinstance(wish, GetBooks) and not wish.needs_store:
         return replace(result, is_unconfirmed=not _is_confirmed_soon(gate)), None
@@ -82,28 +82,28 @@ def _advances_cancellation(wish: Wish, result: Result) -> bool:
         return result.code in _CANCELLATION_OBSTACLES and not is_stopped
     if isinstance(result, payloads.Drafted) and isinstance(wish, payloads.DraftCancel):
         return bool(result.psbt) or (result.payment is not None and result.payment.status not in NOT_PAID)
-    return isinstance(result, payloads.Accepted | payloads.Standing) and result.payment.status == "cancelling"
+    if isinstance(result, payloads.Standing):
+        return result.result.payment.status is Status.CANCELLING
+    return isinstance(result, payloads.Accepted) and result.payment.status is Status.CANCELLING
 
 
 def _needs_fresh_answer(result: Result) -> bool:
     """Return False if an answer stays true whatever another writer has done since."""
     match result:
-        case payloads.Accepted() | payloads.Standing():
-            return result.payment.status in NOT_PAID
-        case ChannelPaymentShown():
-            return result.status in NOT_PAID
+        case (
+            payloads.Accepted(payment)
+            | payloads.Standing(PaymentResult(payment=payment))
+            | ChannelPaymentShown(payment)
+        ):
+            return payment.status in NOT_PAID
         case OwnInvoiceShown():
             return result.status not in ("open", "paid")
     return not isinstance(result, payloads.Token | payloads.AddressTaken)
 
 
-def _unconfirmed(payment: payloads.PaymentShown) -> payloads.PaymentShown:
-    if payment.status in NOT_PAID:
-        return replace(
-            payment, status="cancelling", final=False, explanation=_STOP_UNCONFIRMED, condition=None
-        )
+def _unconfirmed(payment: PaymentInfo) -> PaymentInfo:
     if payment.status in ("queued", "awaiting_approval"):
         return replace(
             payment, explanation=_UNCONFIRMED, condition=PaymentCondition.NOT_KEPT, perhaps_paid=False
         )
-    return payment
+    return unconfirmed(payment)

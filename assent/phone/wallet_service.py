@@ -17,7 +17,7 @@ from assent.events import Progress
 from assent.phone import reports
 from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
-from assent.phone.channels import abilities_shown, funds_shown
+from assent.phone.channels import abilities_shown
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.lightning import DeviceLightning, Fetched
 from assent.phone.lists import listed
@@ -32,13 +32,7 @@ from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.books_payloads import GetBooks
-from cluster.protocol.requests.channel_payloads import (
-    AbilitiesShown,
-    ChannelFundsShown,
-    ChannelsShown,
-    GetAbilities,
-    GetChannelFunds,
-)
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelsShown, GetAbilities
 from cluster.protocol.requests.invoice_payloads import (
     CancelInvoice,
     GetLightning,
@@ -133,8 +127,9 @@ class PhoneWalletService:
             return reports.price(self.datadir)
         if isinstance(wish, GetNodeAlarms):
             return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
-        if isinstance(wish, GetAbilities | GetChannelFunds):
-            return self._channels(sender, wish)
+        if isinstance(wish, GetAbilities):
+            may_look = self._may_look(sender)
+            return abilities_shown(self.datadir, self.keys) if may_look else AbilitiesShown(ChannelsShown(()))
         if isinstance(wish, InvoiceWishes):
             return self._lightning(sender, request.wallet_id, wish)
         return self._use_wallet(sender, request.wallet_id, wish)
@@ -179,12 +174,6 @@ class PhoneWalletService:
             lane = lane_for_newcomer(party, entry, sender)
         used = KnownWallet.of(entry).wallet.next_indexes
         return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
-
-    def _channels(self, sender: bytes, wish: GetAbilities | GetChannelFunds) -> Result:
-        may_look = self._may_look(sender)
-        if isinstance(wish, GetChannelFunds):
-            return funds_shown(self.datadir) if may_look else ChannelFundsShown()
-        return abilities_shown(self.datadir, self.keys) if may_look else AbilitiesShown(ChannelsShown(()))
 
     def _may_look(self, sender: bytes) -> bool:
         """Return True if a device may read any wallet. It may then see the channels, of which no phone is a member."""

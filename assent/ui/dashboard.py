@@ -36,6 +36,7 @@ from assent.ui.treasurer import Treasurer
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
 from cluster.features.phone.device import wallet_acts
+from cluster.features.phone.device.payment_facts import stages
 from cluster.features.phone.device.policy_facts import policy_facts
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
@@ -129,6 +130,8 @@ class Dashboard:
                 return self._state()
             case acts.GetCondition():
                 return self._condition()
+            case wallet_acts.GetStages():
+                return stages(act, time.time_ns() // 1_000_000)
             case acts.Prove():
                 return self._prove(act)
             case acts.Live():

@@ -6,47 +6,46 @@ import asyncio
 import hashlib
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from msgspec import to_builtins
 from msgspec.structs import asdict, replace
 
 from assent.phone.reports import HERE
 from assent.ui.notes import Notes
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
-from cluster.admin.draft_facts import payment_options
 from cluster.admin.overruled import reported
 from cluster.admin.refusals import OwnView
-from cluster.errors import ClusterError, PeerError
-from cluster.features.phone.device.first_device import (
-    OverviewRecord,
-    leaf_facts,
-    overview_facts,
-    payment_facts,
-    withdrawal_facts,
-)
+from cluster.errors import ClusterError
+from cluster.features.phone.device.first_device import OverviewRecord
 from cluster.features.phone.device.known_channels import KnownChannels
+from cluster.features.phone.device.payment_facts import (
+    named_payment,
+    overview_facts,
+    payment_details,
+)
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
-from cluster.protocol.requests.leaves_shown import openings_in
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
+from cluster.protocol.requests.received import checked_coin
 from cluster.protocol.requests.wallet_payloads import (
     GetOverview,
     GetPayments,
     GetPrice,
     Overview,
     PaymentList,
-    PaymentShown,
     PriceQuote,
     PriceShown,
 )
+from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["Holdings"]
 
@@ -64,7 +63,7 @@ class Holdings:
     notes: Notes
     refusals: Callable[[], OwnView]
     _overviews: dict[str, OverviewRecord] = field(default_factory=dict)
-    _paid: dict[str, tuple[frozenset[str], Sequence[PaymentShown]]] = field(default_factory=dict)
+    _charters: dict[str, Charter] = field(default_factory=dict)
     _price: PriceQuote | None = None
     _channels: KnownChannels = field(default_factory=KnownChannels)
     _alarming: threading.Lock = field(default_factory=threading.Lock)
@@ -79,37 +78,31 @@ class Holdings:
         known = self._overviews.get(name)
         if known is None:
             return {}
-        warnings = leaf_facts(known, self.service.wallet(name)) if known.said.funds.leaf_warnings else {}
-        return {**overview_facts(known), **warnings, "stamp": self.stamp(name)}
+        facts = overview_facts(known.said, known.at_ms, self._charter(name))
+        return {**facts, "stamp": self.stamp(name)}
 
     def stamp(self, name: str) -> str:
         """Return a text that changes with a wallet's payments, as far as they have been fetched."""
         if name not in self._overviews:
             self.overview(name, fresh=True)
-        said = replace(self._overviews[name].said, height=0, tip_s=0, synced_s=0, trouble="")
-        said = replace(said, funds=replace(said.funds, leaf_warnings=()))
-        return hashlib.sha256(encode(said)).hexdigest()[:16]
+        said = self._overviews[name].said
+        balance = replace(said.balance, leaf_warnings=(), in_channels=None)
+        return hashlib.sha256(
+            encode((balance, said.payments, said.history, said.unfinished, said.left_out))
+        ).hexdigest()[:16]
 
     def payment(self, name: str, payment_id: str) -> Facts:
         """Fetch one payment. The owner of the client may change any of its payments, and others only their own."""
         found = ask(self.service, name, GetPayments(payment_id), PaymentList)
-        if [payment.id for payment in found.payments] != [payment_id]:
-            raise PeerError("the first device answered about another payment", code="malformed-reply")
-        payment = found.payments[0]
+        payment = named_payment(found, payment_id)
         is_own = self.device == HERE or (payment.origin, payment.device) == ("device", self.device)
-        wallet = self.service.wallet(name)
-        return (
-            payment_facts(payment) | payment_options(payment, wallet, is_own=is_own) | withdrawal_facts(found)
-        )
+        history = self._overviews[name].said.history if name in self._overviews else ()
+        return payment_details(found, self.service.wallet(name), history, is_own=is_own)
 
     def coins(self, name: str, skip: int) -> Facts:
         """Fetch one page of the coins, largest first."""
         found = ask(self.service, name, GetCoins(skip), CoinsShown)
-        charter = self.service.wallet(name).charter
-        coins = [
-            {**asdict(coin), "leaves": [asdict(opens) for opens in openings_in(coin, charter)]}
-            for coin in found.coins
-        ]
+        coins = to_builtins([checked_coin(coin, self._charter(name)) for coin in found.coins])
         return {**asdict(found), "coins": coins, "page_size": COINS_PER_PAGE}
 
     def price(self, *, fresh: bool) -> Facts:
@@ -141,17 +134,15 @@ class Holdings:
             asyncio.run(StoredAlarms(self.notes).dismiss(alarm_id))
         return {}
 
+    def _charter(self, name: str) -> Charter:
+        """Return a wallet's charter. It is kept, so that the last balance is shown while the node is stopped."""
+        if name not in self._charters:
+            self._charters[name] = self.service.wallet(name).charter
+        return self._charters[name]
+
     def _compare(self, name: str, said: Overview) -> None:
-        """Raise the alarms that a history shows. It names no payees, so the payments are fetched if it has changed."""
+        """Raise the alarms that a history and its payments show."""
         own = self.refusals()
-        if not any(transfer.wallet == name for transfer in own.transfers):
-            return
-        txids = frozenset(entry.txid for entry in said.history if entry.sats < 0)
-        if name not in self._paid or txids != self._paid[name][0]:
-            self._paid[name] = (
-                txids,
-                ask(self.service, name, GetPayments("", MAX_HISTORY), PaymentList).payments,
-            )
-        with self._alarming:
-            signed = reported(own, name, self._paid[name][1], said.history)
-            asyncio.run(StoredAlarms(self.notes).raise_new(own, signed))
+        if any(transfer.wallet == name for transfer in own.transfers):
+            with self._alarming:
+                asyncio.run(StoredAlarms(self.notes).raise_new(own, reported(own, name, said)))

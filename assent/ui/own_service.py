@@ -18,7 +18,6 @@ from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.datadir.wallets import shown_wallet
 from assent._client.keeping import NotKept, keep_all, kept_client
 from assent._client.payment_state.model import LONG_LIFE_MS
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.planning.plan import Plan
@@ -52,6 +51,7 @@ from cluster.protocol.requests.channel_payloads import (
 )
 from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted, SourceQuoted
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
+from cluster.protocol.requests.payment_results import PayeeTexts
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE
@@ -197,8 +197,7 @@ class OwnService:
 
     def _keep_texts(self, quoted: QuotedWithTexts) -> SourceQuoted:
         """Keep a quote's texts until it is paid, and return the quote without them. Only the newest can be paid."""
-        texts = quoted.texts
-        self._texts[quoted.found.token] = PayeeTexts(texts.description, texts.message, texts.url)
+        self._texts[quoted.found.token] = quoted.texts
         for old in list(self._texts)[:-MAX_TOKENS]:
             self._texts.pop(old, None)
         return SourceQuoted(quoted.found)

@@ -12,10 +12,7 @@ from cluster.admin.draft_needs import Needs
 from cluster.protocol.machine.step import Now
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.wallet_payloads import PaymentShown
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.channel_wallet import channel_quorum, is_channel_wallet
-from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, OwnerReply, PeerReplies, Replies
 from cluster.signer.node.node import Node
 from policy.judging.facts import Facts as PolicyFacts
@@ -36,7 +33,6 @@ __all__ = [
     "facts_once_approved",
     "known_payees",
     "needs_of",
-    "payment_options",
     "spend_facts",
 ]
 
@@ -163,20 +159,6 @@ def _people(tallies: Sequence[Tally], roster: Roster, judge: Judge, draft: Subje
         if person != roster.person_of(draft.client)
         if not judge.suspensions.fault(person.identity, draft.wallet.wallet_id)
     ]
-
-
-def payment_options(payment: PaymentShown, wallet: Wallet, *, is_own: bool) -> Facts:
-    """Return whether this device can cancel a payment or raise its fee, and how many nodes must sign it."""
-    # Only a client's terminal finishes or cancels what was signed elsewhere.
-    is_signed = payment.status == "broadcast" or (payment.status == "signed" and payment.origin != "chain")
-    is_open = is_signed or payment.status in ("queued", "awaiting_approval")
-    route = wallet.routes.get(payment.attempts[-1].leaf if payment.attempts else "", wallet.routes[""])
-    is_by_channel = payment.kind == "invoice" and not payment.attempts and is_channel_wallet(wallet.charter)
-    return {
-        "can_cancel": is_own and is_open and payment.kind != "refund",
-        "can_bump": is_own and is_signed and payment.kind in ("pay", "sweep"),
-        "nodes_needed": channel_quorum(wallet.charter) if is_by_channel else route.approvals,
-    }
 
 
 def known_payees(paid: Iterable[tuple[str, str, int]], profile: Profile | None) -> list[Facts]:

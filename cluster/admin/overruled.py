@@ -6,17 +6,21 @@ refused or was switched off learns in no other way. `alarms_of` compares the two
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from cluster.admin.answered import Answered, Asked
 from cluster.admin.pending import Payment
 from cluster.admin.refusals import Overruled, OwnView, Transfer
-from cluster.protocol.requests.wallet_payloads import PaymentShown, TransactionShown
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Spend
+
+if TYPE_CHECKING:  # a node compares only its own records
+    from cluster.protocol.requests.payment_results import PaymentInfo
+    from cluster.protocol.requests.wallet_payloads import Overview
 
 __all__ = ["alarms_of", "own_view", "reported", "shown_alarm"]
 
@@ -73,21 +77,20 @@ def _transfer(answered: Answered, asked: Asked, spend: Spend, wallet: Wallet) ->
     )
 
 
-def reported(
-    own: OwnView, wallet: str, payments: Iterable[PaymentShown], history: Iterable[TransactionShown]
-) -> list[Transfer]:
+def reported(own: OwnView, wallet: str, overview: Overview) -> list[Transfer]:
     """Return the signed transactions in a client's payments and history. Only their txids are needed if known here."""
     known = {transfer.txid: transfer for transfer in own.transfers}
+    payments = (*overview.payments, *overview.earlier)
     signed = {one.txid: one for payment in payments for one in _versions(wallet, payment, known)}
-    for entry in history:
+    for entry in overview.history:
         if entry.sats < 0 and entry.txid not in signed:
             fee_sats = max(0, entry.fee_sats or 0)
             sent_sats = max(0, -entry.sats - fee_sats)
-            signed[entry.txid] = Transfer(wallet, entry.txid, (), (), sent_sats, fee_sats, entry.at_s * 1000)
+            signed[entry.txid] = Transfer(wallet, entry.txid, (), (), sent_sats, fee_sats, entry.time * 1000)
     return list(signed.values())
 
 
-def _versions(wallet: str, payment: PaymentShown, known: Mapping[str, Transfer]) -> Iterator[Transfer]:
+def _versions(wallet: str, payment: PaymentInfo, known: Mapping[str, Transfer]) -> Iterator[Transfer]:
     """Yield a payment's signed transactions. Each takes the coins and the time of those before it, as a bump does."""
     outputs = tuple(Payment(output.address or "", output.sats) for output in payment.outputs)
     coins, at_ms = {f"payment:{payment.id}"}, payment.created_ms

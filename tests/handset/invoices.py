@@ -5,9 +5,13 @@ import time
 
 from msgspec.structs import replace
 from worlds import swaps
+from worlds.first_device import PAYMENT
 
 from cluster.features.phone.device.invoices import InvoiceActs
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.payment_terms import InvoiceStage, PaymentKind, Status
 from cluster.protocol.requests import invoice_payloads as payloads
+from cluster.protocol.requests.payment_results import ChannelPayment, InvoiceProgress, PaymentInfo
 from taproot import Network
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}'
@@ -19,8 +23,13 @@ class FirstDevice:
     def __init__(self):
         now_s = int(time.time())
         self.theirs, self.receipt = swaps.invoice(now_s, 2_100, HOSTILE), swaps.preimage(HOSTILE).hex()
-        self.payment = payloads.ChannelPaymentShown(
-            "ab" * 16, self.theirs, "broadcast", "", "", now_s * 1000, 21_000, None, None, None, None
+        self.payment = replace(
+            PAYMENT,
+            kind=PaymentKind.INVOICE,
+            status=Status.BROADCAST,
+            created_ms=now_s * 1000,
+            invoice=InvoiceProgress(InvoiceStage.SENDING, "", None, None, None),
+            channel=ChannelPayment(self.theirs, "node:02", "", 2_100_000, 21_000, None),
         )
         self.invoice = payloads.OwnInvoiceShown(swaps.invoice(now_s, 5_000, "Two coffees"), "open", 0, None)
         self.error, self.wishes = None, []
@@ -36,11 +45,21 @@ class FirstDevice:
             "channels", 780_000_500, 190_000_000, (self.payment,), (self.invoice,)
         )
         quote = payloads.InvoiceQuoted("channels", bytes(16), 1_002, 21_000)
-        answers = (payloads.LightningShown((wallet,)), quote, self.payment, self.invoice)
+        answers = (
+            payloads.LightningShown((wallet,)),
+            quote,
+            payloads.ChannelPaymentShown(self.payment),
+            self.invoice,
+        )
         return next(answer for answer in answers if isinstance(answer, kind))
 
-    def reports(self, **fields):
-        self.payment = replace(self.payment, **fields)
+    def reports(self, *, preimage=None, fee_msat=None, **fields):
+        payment = self.payment
+        invoice = replace(payment.invoice, preimage=preimage or payment.invoice.preimage)
+        channel = replace(payment.channel, fee_msat=fee_msat or payment.channel.fee_msat)
+        self.payment = decode(
+            encode(replace(payment, invoice=invoice, channel=channel, **fields)), PaymentInfo
+        )
 
     def for_page(self):
         """Return the acts for a stand-in worker."""

@@ -16,6 +16,7 @@ from pathlib import Path
 from queue import Empty, SimpleQueue
 from urllib.parse import urlsplit
 
+from msgspec import convert
 from msgspec.json import encode as encode_json
 from worlds.nodes import NodeWorld
 
@@ -25,6 +26,8 @@ from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.features.phone.device.chosen_files import review_files_at
 from cluster.features.phone.device.members import still_held
+from cluster.features.phone.device.payment_facts import stages
+from cluster.features.phone.device.wallet_acts import GetStages
 from cluster.protocol.inputs.forms import error_reply
 from cluster.protocol.messages.codec import encode
 from phone.build.shell import OVERLAY
@@ -87,6 +90,7 @@ class Worker:
             "payees": lambda **_: {"payees": []},
             "channels": lambda **_: {"wallets": []},
             "lightning": lambda **_: {"wallets": []},
+            "stages": lambda pairs: stages(convert({"pairs": pairs}, GetStages), time.time_ns() // 1_000_000),
             "price": lambda **_: {},
             "new-address": lambda **_: {"index": 0, "is_reserved": True},
             **(acts or {}),

@@ -22,8 +22,8 @@ from assent._client.payments.repeats.other_clients import look_at_other_clients,
 from assent._client.settings.service_config import HttpConfig
 from assent.http.server import serving_http
 from assent.service.devices import DeviceRequests
-from cluster.admin.draft_facts import payment_options
 from cluster.errors import Waiting
+from cluster.features.phone.device.payment_facts import payment_details
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.payments import StopReason, StopRecord
@@ -34,6 +34,7 @@ from cluster.protocol.requests.wallet_payloads import (
     DraftTransfer,
     GetOverview,
     Payee,
+    PaymentList,
 )
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, script_to_address
@@ -259,7 +260,7 @@ def test_the_overview_shows_it_and_offers_no_button_that_fails(offices):
     tx = offices.signed(0, 30_000)
     with offices.home.running():
         [shown] = Counter(offices.pocket)(GetOverview(20)).payments
-    options = payment_options(shown, offices.pocket.wallet, is_own=True)
+    options = payment_details(PaymentList((shown,)), offices.pocket.wallet, (), is_own=True)
     assert (shown.txid, options["can_cancel"], options["can_bump"]) == (tx.txid[::-1].hex(), False, False)
 
 

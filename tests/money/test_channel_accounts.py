@@ -14,15 +14,12 @@ from worlds.homely import PASS
 
 from assent._client.channels.accounts import store_accounts
 from assent._client.payment_state.event_log import EventLog
-from assent.phone.channels import funds_shown
 from assent.phone.reports import overview
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.channels.protocol.requests import Phase
 from cluster.features.phone.device.first_device import FirstDevice
-from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.channel_payloads import ChannelFundsShown
 from cluster.protocol.requests.wallet_payloads import Overview
 from lightning.bolt3.tx import Input, Output, Tx
 from taproot import WalletPath
@@ -104,7 +101,7 @@ def test_a_channel_is_in_the_balance_from_its_funding_until_its_coins_are_back(s
     story.check(0, asks_host=False)
     assert costs_msat(story) == [400_600]
     with story.purse.opened() as (_, wallet):
-        assert overview(wallet, "", 5).history[0].label == "Moved back from a channel"
+        assert overview(wallet, "", 5).history[0].channel_kind == "channel-close"
         deposits = {event.deposit.sats for event in EventLog(wallet.book).after(None, 99) if event.deposit}
     assert not deposits & {300_000, 681_944}
     assert "cost of closing a channel" in story.purse.printed("history", *CHANNELS)
@@ -255,7 +252,6 @@ def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
     purse, things = story.purse, {}
     with purse.opened() as (_, wallet):
         answers = {Overview: overview(wallet, "", 5)}
-    answers[ChannelFundsShown] = decode(encode(funds_shown(purse.datadir)), ChannelFundsShown)
 
     async def ask(first, wallet, wish, kind):
         return b"", answers[kind]
@@ -270,7 +266,7 @@ def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
     )
     phone = FirstDevice(None, journal, host, None)
     asyncio.run(phone.refresh(story.cluster.wallet))
-    assert ["is_move" in entry for entry in phone.cached(story.cluster.wallet)["history"]] == [
+    assert [entry["stage"] == "moved" for entry in phone.cached(story.cluster.wallet)["history"]] == [
         True,
         True,
         False,

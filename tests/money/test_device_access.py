@@ -59,7 +59,7 @@ def service(tmp_path, monkeypatch, capsys):
 
 
 def test_a_client_that_took_no_calls_answers_only_reads_until_its_owner_allows_more(service):
-    assert service(payloads.GetOverview(5)).funds.available_sats > 0
+    assert service(payloads.GetOverview(5)).balance.available_sats > 0
     for wish in (
         RENT,
         payloads.GetToken(),

@@ -103,7 +103,7 @@ def test_the_gateway_can_neither_pay_nor_answer(counter):
 def test_only_the_named_payers_pay(counter):
     counter.wallet_service.payers = ["node2"]
     assert counter(RENT, "node2").psbt
-    assert counter(GetOverview(10)).funds.ready_sats == 300_000
+    assert counter(GetOverview(10)).balance.ready_sats == 300_000
     with pytest.raises(Refused, match="may not pay"):
         counter(RENT)
 
@@ -191,13 +191,13 @@ def test_a_payment_keeps_its_names_note_key_and_origin(counter):
         3_000,
     )
     overview = counter(GetOverview(10))
-    assert (overview.funds.available_sats, overview.funds.reserved_sats) == (200_000, 100_000)
+    assert (overview.balance.available_sats, overview.balance.reserved_sats) == (200_000, 100_000)
     assert [payment.status for payment in overview.payments] == ["awaiting_approval"]
     counter.carries()
     overview = counter(GetOverview(10))
-    assert (overview.payments, overview.history[0].state, overview.history[0].payment_id) == (
+    assert (overview.payments, overview.history[0].height, overview.history[0].payment) == (
         (),
-        "waiting",
+        None,
         started.id,
     )
 

@@ -45,8 +45,9 @@ def test_a_swap_of_another_invoice_is_not_confirmed(partner):
 def test_a_forged_receipt_is_not_believed(partner):
     def forged(wish):
         standing = partner.counter(wish, "node0")
-        invoice = replace(standing.payment.invoice, stage="paid", preimage="11" * 32)
-        return replace(standing, payment=replace(standing.payment, invoice=invoice))
+        payment = standing.result.payment
+        payment = replace(payment, invoice=replace(payment.invoice, stage="paid", preimage="11" * 32))
+        return replace(standing, result=replace(standing.result, payment=payment))
 
     partner.lies(GetStanding, forged)
     failed = partner("pay", fresh(), fails=7)

@@ -35,7 +35,6 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
 from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.invoice_payloads import (
     CancelInvoice,
@@ -256,7 +255,6 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
     )
     with raises_code(assent.ClusterError, "not-a-payer"):
         counter(CancelInvoice("channels", "ab" * 32), "tess")
-    assert isinstance(counter(GetChannelFunds()), ChannelFundsShown)
 
     def order(invoice):
         return PayQuoted("channels", counter(QuoteInvoice(invoice)).token, invoice, 5_000, "")

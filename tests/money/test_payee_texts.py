@@ -17,7 +17,9 @@ from msgspec.structs import replace
 from worlds.lnurl_server import SOLD, UNPAID
 
 import assent
-from cluster.protocol.requests.wallet_payloads import PayeeTextsShown
+from cluster.protocol.requests.payment_results import (
+    PayeeTexts,
+)
 from cluster.signer.node.owner_commands import Answer
 
 DESCRIPTION, CODE, LINK = SOLD.values()
@@ -129,5 +131,7 @@ def test_a_long_description_fits_a_quote(phone, locker):
 
 def test_a_phone_needs_the_receipt(phone, locker):
     paid = pay(phone, quote(phone, locker.lnurl))
-    phone.lie = lambda answer: replace(answer, payee_texts=PayeeTextsShown(**SOLD))
+    phone.lie = lambda answer: replace(
+        answer, payment=replace(answer.payment, payee_texts=PayeeTexts(**SOLD))
+    )
     assert phone("channel-payment", wallet="vault", **paid)["payee_texts"] == UNPAID

@@ -301,15 +301,19 @@ def test_an_address_with_half_a_character_is_an_error_at_its_field(app):
     assert app.act("read-payee", wallet="vault", to=f"{MINER}\ud800")["field"] == "to"
 
 
-@pytest.mark.parametrize(
-    ("typed", "title"), [({"name": "Bob", "note": "lunch"}, "Bob"), ({"note": "lunch"}, "lunch"), ({}, "")]
-)
-def test_the_history_calls_a_payment_by_its_payee_or_note_but_not_for_the_terminal(app, typed, title):
-    confirm(app, app.act("draft", **RENT, **typed))
-    history = app.act("holdings", wallet="vault", fresh=True)["history"]
-    assert [entry["label"] for entry in history if entry["sats"] < 0] == [title]
-    listed = app.counter(payloads.GetOverview(payloads.MAX_LISTED), "node0")
-    assert {entry.label for entry in listed.history} == {""}
+def test_the_stored_history_has_the_details_of_its_payments(app):
+    confirm(app, app.act("draft", **RENT, name="Café Luna", note="Order #42 & tip"))
+    app.act("holdings", wallet="vault", fresh=True)
+    app.open()
+    held = app.act("holdings", wallet="vault", fresh=False)
+    [entry], [payment] = [entry for entry in held["history"] if entry["sats"] < 0], held["earlier"]
+    assert (entry["label"], entry["payment"], entry["stage"]) == ("", payment["id"], "broadcast")
+    [output] = payment["outputs"]
+    assert (output["address"], output["name"], payment["note"]) == (
+        RENT["to"],
+        "Café Luna",
+        "Order #42 & tip",
+    )
 
 
 def test_a_phone_asks_for_an_address_that_it_can_check(app, monkeypatch):

@@ -150,9 +150,13 @@ def test_another_invoice_or_receipt_is_not_believed(purse, partner, shop):
         partner.lies[SourceQuoted] = lambda it, text=invoice: SourceQuoted(replace(it.found, invoice=text))
         assert partner(offer, AMOUNT, fails=8)["error"]["code"] == "draft-mismatch"
     partner.lies.clear()
-    partner.lies[Standing] = lambda it: replace(
-        it, payment=replace(it.payment, invoice=replace(it.payment.invoice, preimage="11" * 32))
-    )
+
+    def forged(standing):
+        payment = standing.result.payment
+        payment = replace(payment, invoice=replace(payment.invoice, preimage="11" * 32))
+        return replace(standing, result=replace(standing.result, payment=payment))
+
+    partner.lies[Standing] = forged
     assert refusal(partner(offer, AMOUNT, fails=7)) == ("malformed-reply", "pending")
 
 

@@ -15,7 +15,6 @@ from worlds.treasurers import Connection
 from assent.cli.commands import run
 from cluster.errors import ClusterError
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
-from cluster.protocol.requests.channel_payloads import GetChannelFunds
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.policy_answers import ActivePolicy
 from cluster.protocol.requests.wallet_payloads import GetOverview, GetPayments
@@ -123,7 +122,6 @@ def test_the_service_tells_nothing_to_one_who_is_suspended_excluded_or_removed(c
         GetPayments("", 9),
         GetCoins(),
         GetNames(),
-        GetChannelFunds(),
         GetNodeAlarms(),
     ):
         with pytest.raises(ClusterError) as caught:

@@ -22,7 +22,10 @@ from chain.source import ChainTx
 from cluster.errors import AlreadyPaid
 from cluster.process.party import unseal_seed
 from cluster.protocol.requests.invoice_payloads import QuoteSource
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee, PaymentShown
+from cluster.protocol.requests.payment_results import (
+    PaymentInfo,
+)
+from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 PAY = ("pay", MINER, "10000sat", "--fee", "2sat/vB")
@@ -76,7 +79,7 @@ def test_programs_and_phones_repeat_a_payment_of_the_old_wallet(solo, rent):
             wallet.cancel("rent")
     with named_wallet(ignore, solo.datadir, "") as successor, pytest.raises(AlreadyPaid) as paid:
         DeviceInstructions().draft_payment(successor, "phone", DraftTransfer((Payee(MINER, 10_000),)))
-    assert isinstance(shown := paid.value.facts["payment"], PaymentShown) and shown.id == rent
+    assert isinstance(shown := paid.value.facts["payment"], PaymentInfo) and shown.id == rent
 
     keys = unseal_seed(solo.datadir, b"correct horse").keys("regtest")
     with serving_http(ignore, solo.datadir, keys, HttpConfig(port=0)) as port:

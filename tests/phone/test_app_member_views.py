@@ -64,7 +64,7 @@ def test_a_payment_link_only_fills_send_and_only_after_unlocking(at, looked):
 
 
 def test_send_does_not_keep_the_balance_from_before_the_lock(at, looked):
-    answered, old, held = threading.Event(), at.worker.acts["holdings"], reports.Funds(0, 0, 0, 0, 0, 0, 0)
+    answered, old, held = threading.Event(), at.worker.acts["holdings"], reports.funds(0)
 
     def holdings(*, fresh, **_):
         if fresh:

@@ -12,6 +12,7 @@ from handset.browser import TERMINAL_TEXT
 from handset.standin import PAGE
 
 from cluster.features.phone import device
+from cluster.protocol.requests.payment_stages import Stage
 from phone.build.shell import carried
 from policy.judging.tags import CHAIN_TAGS
 
@@ -133,16 +134,16 @@ def test_no_module_has_a_sentence_of_its_own(modules):
     assert [(path.name, hit) for path, code in for_the_owner.items() for hit in PROSE.findall(code)] == []
 
 
-def test_a_request_that_waits_for_oracles_or_peers_is_not_called_delayed(texts):
-    requests = [
-        {"state": "open", "decision": "wait", "codes": codes}
-        for codes in (["policy-chain-fresh"], ["policy-wait", "policy-chain-fresh"], ["rollback-unproven"])
-    ]
-    module, show = (
-        json.dumps((PAGE / "views" / "stages.mjs").as_uri()),
-        "console.log(all.stageOfRequest(one))",
+def test_each_stage_has_its_texts_and_one_tone(texts):
+    parts = {f"stage.{stage}.{part}" for stage in Stage for part in ("short", "title", "lead")}
+    assert parts == {key for key in texts if key.startswith("stage.")}
+    module = json.dumps((PAGE / "views" / "stages.mjs").as_uri())
+    script = (
+        f"import({module}).then((all) => console.log(JSON.stringify({json.dumps([*Stage])}.map(all.toneOf))))"
     )
-    script = f"import({module}).then((all) => {json.dumps(requests)}.forEach((one) => {show}))"
-    stages = subprocess.run(["node", "-e", script], capture_output=True, check=True, text=True).stdout
-    assert stages.split() == ["no-view", "delayed", "waiting"]
+    tones = json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)
+    assert None not in tones
+
+
+def test_each_wait_for_oracles_has_its_advice(texts):
     assert {tag.replace("policy-chain-", "no-view.") for tag in CHAIN_TAGS} <= set(texts)

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from worlds.btcd import MINER
 
 from cluster.errors import PeerError, UsageError
-from cluster.protocol.requests.wallet_payloads import Funds
 
 FEES = {2: 465, 6: 310, 144: 233}
 DRAFT = {
@@ -20,8 +19,8 @@ DRAFT = {
     "needs": {"nodes": 2, "others": ["home", "offline"], "people": [], "people_needed": 0, "own": "approve"},
 }  # fmt: skip
 HISTORY = (
-    replace(SALARY, txid="01" * 32, sats=-42_310, fee_sats=310, label="Bike repair", at_s=NOW_S - 90_000),
-    replace(SALARY, txid="02" * 32, sats=-757_690, fee_sats=690, label="Flights", at_s=NOW_S - 400_000),
+    replace(SALARY, txid="01" * 32, sats=-42_310, fee_sats=310, label="Bike repair", time=NOW_S - 90_000),
+    replace(SALARY, txid="02" * 32, sats=-757_690, fee_sats=690, label="Flights", time=NOW_S - 400_000),
     SALARY,
 )
 
@@ -50,8 +49,8 @@ def at(handler):
 
 def test_home_begins_with_the_balance_and_a_refused_payment_is_no_debit(at, looked):
     looked(at.phone, "home", everywhere=True)
-    funds = Funds(1_200_000, 400_000, 350_000, 100_000, 0, 0, 0)
-    deposit = replace(SALARY, txid="03" * 32, sats=50_000, state="waiting", at_s=NOW_S - 99_000, label="")
+    funds = reports.funds(1_200_000, 400_000, 350_000, 100_000)
+    deposit = replace(SALARY, txid="03" * 32, sats=50_000, height=None, time=NOW_S - 99_000, label="")
     payments = [replace(REFUSED, id="01" * 16), WAITING]
     at.worker.acts["holdings"] = reports.holdings(payments, (deposit, *HISTORY), funds)
     at.worker.goes_on(lambda: None)

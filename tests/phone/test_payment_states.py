@@ -1,7 +1,6 @@
 """The payment screen in every state that the first device reports, at three sizes, light and dark."""
 
 from contextlib import closing
-from typing import get_args
 
 import pytest
 from handset import channels, reports
@@ -15,9 +14,13 @@ from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import Refused
+from cluster.protocol.records.payment_terms import Status
 from cluster.protocol.records.payments import StopReason
 from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.requests.wallet_payloads import OutputShown, Status, VerdictShown
+from cluster.protocol.requests.payment_results import (
+    NodeVerdict,
+    OutputInfo,
+)
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}' + "x" * 150
 
@@ -41,20 +44,20 @@ def opens(at, payment, heading):
 
 def test_the_states_cover_all_that_a_first_device_can_report():
     payments = [payment for payment, _ in STATES.values()]
-    assert {payment.status for payment in payments} == set(get_args(Status))
+    assert {payment.status for payment in payments} == set(Status)
     assert {payment.reason for payment in payments} >= set(StopReason) - {
         StopReason.WITHDRAW,
         StopReason.CANCEL,
     }
     early = {InvoiceStage.UNFUNDED, InvoiceStage.LOCKUP_BROADCAST}  # shown like a waiting and a locked one
-    stages = {payment.with_json_stage().invoice.stage for payment in payments if payment.invoice}
+    stages = {payment.invoice.stage for payment in payments if payment.invoice}
     by_channel = {InvoiceStage.SENDING}  # those payments have reports and pages of their own
     assert stages == set(InvoiceStage) - early - by_channel
 
 
 @pytest.mark.parametrize("condition", [None, PaymentCondition.RULED_OUT])
 def test_only_the_condition_ends_the_warning_that_a_stopped_payment_can_confirm(at, condition):
-    payment, heading = STATES["rejected"]
+    payment, heading = STATES["still-payable"][0], STATES["rejected" if condition else "still-payable"][1]
     text = "in other words" if condition else "the backend said: a confirmed transaction has spent its coins"
     opens(at, replace(payment, explanation=text, condition=condition), heading)
     assert ("can still be confirmed" in at.phone.text) == (condition is None)
@@ -74,7 +77,7 @@ def test_each_state_of_a_payment(at, looked, name):
     is_struck = (
         at.phone.run("getComputedStyle(document.querySelector('.amount span')).textDecorationLine") != "none"
     )
-    assert is_struck == (payment.status in ("failed", "withdrawn", "cancelled"))
+    assert is_struck == (payment.status in ("failed", "withdrawn", "cancelled") and name != "still-payable")
     looked(at.phone, f"state-{name}", everywhere=True)
 
 
@@ -89,7 +92,7 @@ def test_each_state_of_a_transaction_without_a_payment(at, looked, name):
 
 
 def test_hostile_names_and_notes_stay_text(at, looked):
-    output = OutputShown(reports.MINER, 600_000, HOSTILE)
+    output = OutputInfo(reports.MINER, 600_000, HOSTILE)
     opens(at, replace(reports.WAITING, outputs=(output,), note=HOSTILE), "Waiting for approval")
     assert at.phone.text.count('“<img src=x onerror="window.ran=1">"\\u{202e}{text}x') == 2
     looked(at.phone, "hostile-payment")
@@ -101,10 +104,10 @@ def test_hostile_names_and_notes_stay_text(at, looked):
 
 
 def test_a_treasurers_refusal_and_a_device_that_is_off_are_named(at):
-    said = VerdictShown("home", "online", "refuse", ("policy-person-no",))
+    said = NodeVerdict("home", "online", "refuse", ("policy-person-no",))
     opens(at, replace(reports.REFUSED, approvals=(said,)), "Refused, not sent")
     at.phone.reads("because a treasurer did")
-    opens(at, replace(reports.WAITING, approvals=(VerdictShown("home", "unreachable", None, ()),)), "Waiting")
+    opens(at, replace(reports.WAITING, approvals=(NodeVerdict("home", "unreachable", None, ()),)), "Waiting")
     at.phone.reads("“home” is not connected")
 
 
@@ -226,13 +229,13 @@ def test_a_new_invoice_has_the_channels_warnings_and_can_be_cancelled(at, looked
 
 
 def test_a_move_out_of_a_channel_is_no_income(at, looked):
-    entry = replace(reports.SALARY, label="Moved back from a channel")
-    at.worker.acts["holdings"] = reports.holdings(history=[entry], moves=(entry.txid,))
+    entry = replace(reports.SALARY, label="", channel_kind="channel-close")
+    at.worker.acts["holdings"] = reports.holdings(history=[entry])
     at.opens("history", wallet="savings")
-    at.phone.reads(entry.label)
+    at.phone.reads("Moved back from a channel")
     assert "+" not in at.phone.text and "Received" not in at.phone.text
     looked(at.phone, "history-move")
-    at.phone.press(entry.label)
+    at.phone.press("Moved back from a channel")
     at.phone.sees("Moved, and still yours")
     looked(at.phone, "state-moved")
 
@@ -295,7 +298,7 @@ def test_a_report_from_before_the_signature_names_no_approvers(handler):
 
 def test_a_device_that_follows_a_refusal_is_not_named_as_refusing(at, looked):
     codes = {"home": "policy-quorum-rejected", "safe": "policy-owner-no"}
-    approvals = tuple(VerdictShown(name, "online", "refuse", (code,)) for name, code in codes.items())
+    approvals = tuple(NodeVerdict(name, "online", "refuse", (code,)) for name, code in codes.items())
     opens(at, replace(reports.REFUSED, approvals=approvals), "Refused, not sent")
     for words in ("It was refused on “safe”.", "Refused by safe", "home only follows"):
         at.phone.reads(words)
@@ -304,9 +307,9 @@ def test_a_device_that_follows_a_refusal_is_not_named_as_refusing(at, looked):
 
 def test_a_payment_that_the_history_has_confirmed_is_paid_and_cannot_be_cancelled(at):
     payment, _ = STATES["signed"]
-    entry = replace(reports.SALARY, txid=payment.txid, sats=-600_310, fee_sats=310)
+    entry = reports.entry_of(payment, height=101)
     at.worker.acts["payment"] = lambda **_: reports.shown(payment)
-    at.worker.acts["holdings"] = reports.holdings(history=[entry])
+    at.worker.acts["holdings"] = reports.holdings(history=[entry], earlier=[reports.CONFIRMED])
     at.opens("payment", wallet="savings", id=payment.id)
     at.phone.sees("Paid")
     at.phone.reads("Landlord")

@@ -55,11 +55,6 @@ def test_a_refusal_that_leaves_no_quorum_is_named_and_calls_for_no_trip():
     [line] = said(f"page.stillLines({json.dumps(blocked)})")
     assert "quorum can sign without audit" in line and "withdraw" in line
     assert said(f"page.needsDevices({json.dumps(blocked)})") is False
-    requests = [
-        {"state": "open", "decision": decision, "approvals": blocked} for decision in ("wait", "refuse")
-    ]
-    stages = f"{json.dumps(requests)}.map((one) => page.stageOfRequest(one))"
-    assert said(stages, "stages.mjs") == ["waiting", "blocked"]
 
 
 def test_an_unknown_demand_leaves_the_count_of_nodes_in_place():

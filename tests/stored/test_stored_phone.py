@@ -58,13 +58,32 @@ def test_the_stored_share_opens_with_its_passkey_and_signs(stored, tmp_path):
         chain.mine([bytes.fromhex(signed["transaction"])])
 
 
+def in_todays_names(holdings):
+    """Return what release 15 gave its page, with the fields that have been renamed since."""
+
+    def entry(at_s, state, payment_id, height, **same):
+        return same | {
+            "time": at_s,
+            "payment": payment_id or None,
+            "height": height if state == "confirmed" else None,
+            "unsent": state == "signed",
+            "reverted": state == "reverted",
+        }
+
+    def overview(funds, tip_s, synced_s, history, **same):
+        times = {"tip_time": tip_s or None, "synced_time": synced_s or None}
+        return same | funds | times | {"history": [entry(**old) for old in history]}
+
+    return overview(**holdings)
+
+
 def test_a_phone_shows_its_stored_replies_and_approves_the_waiting_payment(tmp_path):
     with opened(ARCHIVES / "phone-15.tar.gz", tmp_path, online=["home"]) as (devices, facts):
         owner = stored_phone(facts["phone"], devices.shift_ns)
         try:
             owner.does(lambda: owner.phone.live(owner.secret))
             holdings = owner.does(lambda: owner.phone.paying.holdings("savings", fresh=False))
-            assert differences(facts["holdings"], json.loads(json.dumps(holdings))) == []
+            assert differences(in_todays_names(facts["holdings"]), json.loads(json.dumps(holdings))) == []
 
             [payment] = (each for each in holdings["payments"] if each["key"] == "rent")
             owner.until(lambda: owner.asks({"do": "status"})["heads"]["settled"])

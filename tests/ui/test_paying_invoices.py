@@ -8,14 +8,15 @@ from ui.test_acts import Page
 from worlds.waiting import eventually
 
 from assent._client.payment_state.model import InvoiceStage
-from assent._client.payments.results.results import InvoiceProgress
-from assent._client.relayed.views import info_of
 from assent.phone import reports
 from chain.source import ChainTx
-from cluster.features.phone.device.first_device import payment_facts
+from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.wallet_payloads import PaymentShown
+from cluster.protocol.requests.payment_results import (
+    InvoiceProgress,
+    PaymentInfo,
+)
 
 
 def test_an_invoice_is_paid_once(home, pocket, provider):  # noqa: F811
@@ -40,7 +41,7 @@ def test_an_invoice_is_paid_once(home, pocket, provider):  # noqa: F811
 
 @pytest.mark.parametrize("stage", InvoiceStage)
 def test_each_stage_reaches_the_page_and_the_commands_of_another_device(stage):
-    info = replace(info_of(CONFIRMED), invoice=InvoiceProgress(stage, "11" * 32, None, None, None))
-    arrived = decode(encode(reports._shown(info, "phone")), PaymentShown)
-    assert info_of(arrived).invoice.stage is stage
+    info = replace(CONFIRMED, invoice=InvoiceProgress(stage, "11" * 32, None, None, None))
+    arrived = decode(encode(reports.shown_info(info, "phone")), PaymentInfo)
+    assert arrived.invoice.stage is stage
     assert payment_facts(arrived)["invoice"]["stage"] == stage

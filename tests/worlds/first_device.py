@@ -6,13 +6,15 @@ import time
 
 from msgspec.structs import replace
 
+from cluster.protocol.records.payment_terms import Origin, PaymentKind, Status
 from cluster.protocol.requests import wallet_payloads as new
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import read_phone_request, write_result
 
-PAYMENT = new.PaymentShown(
-    id="ab" * 16, key=None, kind="pay", status="awaiting_approval", reason=None, explanation="", final=False,
-    confirmations=0, txid=None, summary="", outputs=(), note="", origin="device", device="phone", created_ms=0,
-    deadline_ms=0, replaces=None, attempts=(), approvals=(), request_id=None, number=None,
+PAYMENT = PaymentInfo(
+    id="ab" * 16, key=None, kind=PaymentKind.PAY, status=Status.AWAITING_APPROVAL, reason=None, explanation="",
+    final=False, confirmations=0, txid=None, summary="", outputs=(), note="", origin=Origin.DEVICE, device="phone",
+    created_ms=0, deadline_ms=0, replaces=None, attempts=(), approvals=(), request_id=None, number=None,
 )  # fmt: skip
 
 

@@ -6,12 +6,12 @@ from assent._client.approver.calling import call_service
 from assent._client.approver.reading import fetch_wallets
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.payments.wording import short_id_advice
-from assent._client.relayed.views import info_of
 from cluster.admin.facts import called
 from cluster.errors import PeerError, UsageError
 from cluster.process.device_connection import PersonConnection
+from cluster.protocol.requests.bounds import MAX_LISTED
 from cluster.protocol.requests.phone_requests import expect
-from cluster.protocol.requests.wallet_payloads import MAX_LISTED, GetPayments, PaymentList
+from cluster.protocol.requests.wallet_payloads import GetPayments, PaymentList
 from policy.profile.wording import shown
 
 __all__ = ["read_payments"]
@@ -47,5 +47,5 @@ def read_payments(
             continue
         if name and len(said.payments) != 1:
             raise PeerError("the first device did not answer with one payment", code="malformed-reply")
-        return [info_of(payment) for payment in said.payments], said.trouble
+        return list(said.payments), said.trouble
     raise unknown

@@ -5,38 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from msgspec import Struct
-
 from assent._client.books.loop_outs import in_transit_msat
 from assent._client.payment_state.channel_accounts import ClosingTx, closing_txs, read_accounts
 from assent._client.payment_state.ledger import Ledger
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.requests.wallet_results import ChannelFunds
 
-__all__ = ["ChannelFunds", "Position", "Positions", "channel_funds"]
+__all__ = ["Position", "Positions", "channel_funds"]
 
 _ANCHOR_MSAT = 330_000
 _ENDED = frozenset({AccountStage.CLOSED, AccountStage.RESOLVED})
-
-
-class ChannelFunds(Struct, frozen=True):
-    """What is ours in a wallet's channels, as their host last showed it at the Unix time `as_of_ms`.
-
-    Attributes:
-        opening_sats: in channels whose funding needs more confirmations.
-        open_sats: in open channels, with the reserves that cannot be sent.
-        in_flight_sats: in our payments that may still fail, and on the way back from a loop out.
-        closing_sats: what has yet to return from channels that are closing, before the costs of their closes.
-        total_sats: the sum of those four, which is `total_msat` rounded down.
-    """
-
-    opening_sats: int
-    open_sats: int
-    in_flight_sats: int
-    closing_sats: int
-    total_sats: int
-    total_msat: int
-    as_of_ms: int
 
 
 @dataclass(slots=True)

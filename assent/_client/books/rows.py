@@ -9,16 +9,8 @@ from msgspec import Meta
 
 from cluster.protocol.messages.types import MAX_NODES
 from cluster.protocol.records.payments import StopReason
-from cluster.protocol.requests.wallet_payloads import (
-    MAX_SATS,
-    HexText,
-    LongText,
-    Payload,
-    Sats,
-    Seconds,
-    ShortText,
-    SignedSats,
-)
+from cluster.protocol.requests.bounds import MAX_SATS, HexText, LongText, Sats, Seconds, ShortText, SignedSats
+from cluster.protocol.requests.wallet_payloads import Payload
 
 __all__ = ["Number", "Row", "RowKind", "RowStatus"]
 

@@ -14,10 +14,10 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.listed_spends import seen_and_note
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.tagged_spends import shown_for
-from assent._client.payments.results.output_info import OutputInfo
 from assent._client.payments.wording import describe, shown_txid
-from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payment_terms import OnChain
 from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.payment_results import OutputInfo
 from taproot import script_to_address
 
 __all__ = [

@@ -12,13 +12,13 @@ from urllib.parse import quote, urljoin
 
 from assent._client.lightning.lnurl_texts import read_texts
 from assent._client.lightning.public_hosts import connect_public
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payments.wording import msats
 from assent._client.web import get, parse_url
 from chain.connector import LOCAL_HINT, Connector, is_onion
 from cluster.errors import PeerError, UsageError
 from cluster.io.state_store.config import is_loopback
 from cluster.protocol.inputs.lnurl import Lnurl, check_kind
+from cluster.protocol.requests.payment_results import PayeeTexts
 from policy.profile.wording import shown_in_ascii
 from taproot import Invoice, Network
 from taproot.invoices import read_invoice

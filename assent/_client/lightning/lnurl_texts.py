@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from contextlib import suppress
 
-from assent._client.payment_state.payee_texts import PayeeTexts
 from cluster.errors import one_line
 from cluster.protocol.messages.types import MAX_PAYEE_CHARS
+from cluster.protocol.requests.payment_results import PayeeTexts
 
 __all__ = ["read_texts"]
 

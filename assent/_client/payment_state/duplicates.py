@@ -11,8 +11,8 @@ from msgspec import structs
 from assent._client.payment_state.listed_spends import unsettled
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
-from cluster.io.walletdb.states import OnChain
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payment_terms import OnChain
 from cluster.protocol.records.payments import Origin, PaymentOutput, PaymentRecord, StopReason, StopRecord
 from taproot import OutPoint
 

@@ -14,15 +14,12 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent.events import Event, Level
 from cluster.io.walletdb.labels import Labels
-from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import PaymentRecord
 
 __all__ = [
     "LabelsLost",
     "attempt_txids",
     "move_output_labels",
     "payment_label",
-    "payment_title",
     "standing_labels",
     "transaction_label",
     "transaction_labels",
@@ -69,16 +66,6 @@ def payment_label(labels: Labels, payment: Payment) -> str:
     """Return a payment's label, or "" if it has none."""
     newest_first = (labels.get("tx", attempt.txid[::-1].hex()) for attempt in reversed(payment.attempts))
     return next(filter(None, newest_first), "")
-
-
-def payment_title(ledger: Ledger, payment_id: bytes) -> str:
-    """Return what to call a payment that has no label: the names of its payees, else its note, else ""."""
-    for (body,) in ledger.book.rows("SELECT body FROM payment_record WHERE id = ?", payment_id):
-        record = decode(body, PaymentRecord)
-        return (
-            ", ".join(dict.fromkeys(output.name for output in record.outputs if output.name)) or record.note
-        )
-    return ""
 
 
 def transaction_label(ledger: Ledger, txid: str) -> str:

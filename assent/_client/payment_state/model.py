@@ -6,13 +6,13 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
-from enum import StrEnum
 from functools import cached_property
 
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.records.payment_terms import InvoiceStage, Status
 from cluster.protocol.records.payments import (
     AttemptRecord,
     Origin,
@@ -68,42 +68,11 @@ _FUNDING_REFERENCE_BYTES = 33 + 8
 """A funding's reference is the peer's node id and the amount. That of a batch, its id, is shorter."""
 
 
-class Status(StrEnum):
-    """The status of a payment. The values appear in output that scripts parse."""
-
-    CONFIRMED = "confirmed"
-    CANCELLED = "cancelled"
-    CANCELLING = "cancelling"
-    WITHDRAWN = "withdrawn"
-    FAILED = "failed"
-    BROADCAST = "broadcast"
-    SIGNED = "signed"
-    AWAITING_APPROVAL = "awaiting_approval"
-    QUEUED = "queued"
-
-
 OPEN = frozenset({Status.BROADCAST, Status.SIGNED, Status.AWAITING_APPROVAL, Status.QUEUED})
 """The statuses of a payment that is neither confirmed nor stopped."""
 
 HOLDING = OPEN | {Status.CANCELLING}
 """The statuses in which a payment reserves its coins, and in which the driver has work to do."""
-
-
-class InvoiceStage(StrEnum):
-    """How far the payment of a Lightning invoice has come. The values appear in output that scripts parse.
-
-    CLAIMED means that the provider took the coins, but the chain backend did not show the preimage. SENDING is
-    the only stage between UNFUNDED and PAID of a payment through channels.
-    """
-
-    UNFUNDED = "unfunded"
-    SENDING = "sending"
-    LOCKUP_BROADCAST = "lockup_broadcast"
-    LOCKED = "locked"
-    CLAIMED = "claimed"
-    PAID = "paid"
-    REFUND_DUE = "refund_due"
-    REFUNDED = "refunded"
 
 
 @dataclass(frozen=True, slots=True)

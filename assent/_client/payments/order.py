@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 
 from assent._client.parsing.payees import Payee
 from assent._client.payment_state.model import LONG_LIFE_MS, fingerprint
-from assent._client.payment_state.payee_texts import PayeeTexts
 from assent._client.payment_state.sources import SourceBill
 from assent._client.payments.fees import Fee
 from cluster.errors import UsageError
@@ -26,6 +25,7 @@ from cluster.protocol.records.payments import (
     PaymentOutput,
     PaymentRecord,
 )
+from cluster.protocol.requests.payment_results import PayeeTexts
 from taproot import MAX_INPUTS, Invoice, Network, OutPoint
 
 __all__ = ["Intending", "Link", "Merging", "Order", "output_of"]

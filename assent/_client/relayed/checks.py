@@ -7,10 +7,11 @@ import hashlib
 from assent._client.payments.errors import bump_lowers_amount
 from assent.node import Node
 from cluster.admin.draft_needs import WeighDraft
-from cluster.errors import Misbehaviour, PeerError, Refused, Waiting, one_line
+from cluster.errors import Misbehaviour, PeerError, Refused, Waiting
 from cluster.protocol.requests.draft_checks import check_payees
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.wallet_payloads import Drafted, PaymentShown
+from cluster.protocol.requests.wallet_payloads import Drafted
 from taproot import Invoice, Payment, Spend
 
 __all__ = ["check_lockup", "check_receipt", "check_relayed_bump"]
@@ -46,7 +47,7 @@ def check_lockup(spend: Spend, invoice: Invoice | None) -> Invoice:
     return paid
 
 
-def check_receipt(payment: PaymentShown, payment_hash: str) -> None:
+def check_receipt(payment: PaymentInfo, payment_hash: str) -> None:
     """Raise Waiting while a payment has no preimage of this hash, and PeerError if it never will have one."""
     progress = payment.invoice
     if progress is not None and progress.preimage:
@@ -61,7 +62,7 @@ def check_receipt(payment: PaymentShown, payment_hash: str) -> None:
         )
     else:
         raise Waiting(
-            f"payment {payment.id[:12]} has no receipt yet; the first device says: {one_line(payment.explanation)}; "
+            f"payment {payment.id[:12]} has no receipt yet; the first device says: {payment.explanation}; "
             "do not pay another way, and run the same command again to keep waiting",
             code="awaiting-receipt",
         )

@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import ClassVar
 
+from msgspec.structs import replace
+
 from assent._client.events import CoinsSpent, ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payment_state.model import HOLDING, Status
@@ -20,7 +22,6 @@ from assent._client.payments.results.results import Outcome, PaymentResult, outc
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
-from assent._client.relayed.views import info_of, result_of
 from assent._client.signing.events import (
     ActsAwaited,
     ApprovalAwaited,
@@ -39,8 +40,9 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Wai
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish, expect
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
@@ -53,7 +55,6 @@ from cluster.protocol.requests.wallet_payloads import (
     Failed,
     GetStanding,
     Payee,
-    PaymentShown,
     Standing,
 )
 from taproot import CHANGE, Invoice, Payment, script_to_address
@@ -99,7 +100,7 @@ class RelayedCommand:
     authorise: Callable[[], OwnerProof]
     wait_s: float = 0
     is_attended: bool = False
-    payment: PaymentShown | None = None
+    payment: PaymentInfo | None = None
     may_be_stored: bool = False
     source: Source | None = None
     _invoice: Invoice | None = None
@@ -134,14 +135,14 @@ class RelayedCommand:
         """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
         subject = self._instruct(self._transfer(order), order)
         self._confirmed = _txid(subject)
-        wish = GetStanding(self._payment_id(), "pay", _txid(subject))
+        wish = GetStanding(self._payment_id(), Role.PAY, _txid(subject))
         return self._follow(wish, order.swapped or self._invoice)
 
     def follow(self, payment_id: str, confirmed: Invoice | None = None) -> PaymentResult:
         """Wait for a repeated payment, or for that of an invoice which was just confirmed."""
         self.may_be_stored, self._was_broadcast = True, confirmed is None
         self._confirmed = "" if confirmed is None else confirmed.payment_hash.hex()
-        return self._follow(GetStanding(payment_id, "pay", ""), confirmed)
+        return self._follow(GetStanding(payment_id, Role.PAY, ""), confirmed)
 
     def confirm[Wanted: Result](self, wish: Wish, kind: type[Wanted]) -> Wanted:
         """Have the user confirm the summary, and send the instruction."""
@@ -161,12 +162,12 @@ class RelayedCommand:
         """Raise the fee of a signed payment that this device started, and wait for the replacement."""
         self._from_amount = from_amount
         subject = self._instruct(wish, None)
-        return self._follow(GetStanding(self._payment_id(), "bump", _txid(subject)))
+        return self._follow(GetStanding(self._payment_id(), Role.BUMP, _txid(subject)))
 
     def cancel(self, wish: DraftCancel) -> PaymentResult:
         """Withdraw or cancel a payment that this device started, and wait for the cancellation."""
         subject = self._instruct(wish, None)
-        return self._follow(GetStanding(self._payment_id(), "cancel", _txid(subject)))
+        return self._follow(GetStanding(self._payment_id(), Role.CANCEL, _txid(subject)))
 
     @contextmanager
     def reporting_outcome(self, *, needs_payment: bool = False) -> Iterator[None]:
@@ -178,20 +179,19 @@ class RelayedCommand:
         try:
             yield
         except ClusterError as error:
-            info = None if self.payment is None else info_of(self.payment)
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif error.code == "perhaps-paid":
                 outcome = None
             elif self.may_be_stored and error.code in ("awaiting-receipt", "malformed-reply"):
                 outcome = Outcome.PENDING  # whatever the first device claims
-            elif info is not None:
-                outcome = outcome_of(info, was_broadcast=self._was_broadcast)
+            elif self.payment is not None:
+                outcome = outcome_of(self.payment, was_broadcast=self._was_broadcast)
             elif self.may_be_stored:
                 outcome = Outcome.PENDING
             else:
                 outcome = Outcome.NOT_PAID if self._is_new_bill and not needs_payment else None
-            error.facts = {"payment": info, "outcome": outcome}
+            error.facts = {"payment": self.payment, "outcome": outcome}
             raise
 
     def _transfer(self, order: Order) -> DraftTransfer:
@@ -244,7 +244,7 @@ class RelayedCommand:
         if _repeats_bump(wish, drafted, subject):
             return drafted, subject
         if isinstance(wish, DraftCancel) and drafted.payment is not None:
-            summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
+            summary = f"payment {drafted.payment.id[:12]} ({drafted.payment.summary})"
             self.progress(WithdrawalPlanned(summary, on_chain=subject is not None))
         if subject is not None:
             if self.source and order and order.source and order.source.name:
@@ -285,12 +285,12 @@ class RelayedCommand:
                     raise
                 status = None
             else:
-                if standing.payment.status != status:
-                    status = standing.payment.status
+                if standing.result.payment.status != status:
+                    status = standing.result.payment.status
                     changed_s = time.monotonic()
                 late_s = time.monotonic() - deadline
                 if (result := self._result(standing, late_s)) and (
-                    wish.role != "pay" or _has_receipt(standing, invoice, late_s)
+                    wish.role is not Role.PAY or _has_receipt(standing, invoice, late_s)
                 ):
                     return result
             pause_s = pause_after(time.monotonic() - changed_s, _LOOK_EVERY_S, _LONGEST_PAUSE_S)
@@ -298,15 +298,14 @@ class RelayedCommand:
 
     def _result(self, standing: Standing, late_s: float) -> PaymentResult | None:
         """Return the command's result, or None while it should go on waiting. Raise if the wait ends unpaid."""
-        self.payment = payment = standing.payment
+        self.payment = payment = standing.result.payment
         self._report(*_waits(payment), *_signers_awaited(payment))
-        status = Status(payment.status)
         if standing.unsent is None:
-            if late_s < 0 and status in HOLDING:
+            if late_s < 0 and payment.status in HOLDING:
                 self._report(ConfirmationAwaited())
                 return None
-            outcome = outcome_of(info_of(payment), was_broadcast=self._was_broadcast)
-            return result_of(self.service.wallet.charter.name, standing, outcome)
+            outcome = outcome_of(payment, was_broadcast=self._was_broadcast)
+            return replace(standing.result, wallet=self.service.wallet.charter.name, outcome=outcome)
         needs_people = payment.request_id and any(
             said.decision in ("ask", "wait") or said.wait_left_s for said in payment.approvals
         )
@@ -354,9 +353,9 @@ def _has_receipt(standing: Standing, invoice: Invoice | None, late_s: float) -> 
     """Return False while the command should go on waiting for the preimage of `invoice`, if it pays one."""
     try:
         if invoice is not None:
-            check_receipt(standing.payment, invoice.payment_hash.hex())
-        elif (repeated := standing.payment.invoice) is not None:
-            check_receipt(standing.payment, repeated.payment_hash)
+            check_receipt(standing.result.payment, invoice.payment_hash.hex())
+        elif (repeated := standing.result.payment.invoice) is not None:
+            check_receipt(standing.result.payment, repeated.payment_hash)
     except Waiting:
         if late_s >= 0:
             raise
@@ -376,14 +375,14 @@ def _txid(subject: Subject | None) -> str:
     return "" if subject is None else subject.spend.txid_hex
 
 
-def _waits(payment: PaymentShown) -> Iterator[Event]:
+def _waits(payment: PaymentInfo) -> Iterator[Event]:
     """Yield an event for each node that has not approved the open request, and what its owner needs to approve."""
-    held_up = [said for said in info_of(payment).approvals if said.decision not in (None, "approve")]
+    held_up = [said for said in payment.approvals if said.decision not in (None, "approve")]
     if payment.request_id is None or not held_up:
         return
     request_id = bytes.fromhex(payment.request_id)
     yield RequestIdentified(request_id)
-    awaited = payment.explanation if Status(payment.status) is Status.AWAITING_APPROVAL else ""
+    awaited = payment.explanation if payment.status is Status.AWAITING_APPROVAL else ""
     for said in held_up:
         if said.decision == "ask" and awaited and not needs_owner(said.codes):
             yield NodeHolds(said.node, decided(Decision.ASK, said.codes))
@@ -394,15 +393,15 @@ def _waits(payment: PaymentShown) -> Iterator[Event]:
         else:
             yield NodeRefused(said.node, said.codes)
     if awaited:
-        yield ActsAwaited(one_line(awaited), payment.deadline_ms)
+        yield ActsAwaited(awaited, payment.deadline_ms)
     if payment.number is not None and any(
         said.decision == "ask" and needs_owner(said.codes) for said in held_up
     ):
         yield NumberNeeded(request_id, is_certain=False)
 
 
-def _signers_awaited(payment: PaymentShown) -> Iterator[Event]:
+def _signers_awaited(payment: PaymentInfo) -> Iterator[Event]:
     """Yield how long each approving node still waits for the signers that its policy names."""
-    for said in info_of(payment).approvals if payment.request_id is not None else ():
+    for said in payment.approvals if payment.request_id is not None else ():
         if said.decision == "approve" and (wait := wait_left(said.wait_left_s)):
             yield NodeReported(said.node, wait)

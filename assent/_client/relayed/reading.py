@@ -4,24 +4,19 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
-from msgspec import convert
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from assent._client.addresses.addresses import NewAddress, process_address, process_gap_end
-from assent._client.books.channels import ChannelFunds
-from assent._client.books.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment, Utxo
-from assent._client.payments.results.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
-from assent._client.relayed.views import info_of
-from cluster.errors import ClusterError, PeerError, UsageError, one_line
-from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
-from cluster.protocol.requests.leaves_shown import openings_in, warnings_in
-from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinShown, CoinsShown, GetCoins
+from cluster.errors import ClusterError, PeerError, UsageError
+from cluster.protocol.requests.bounds import MAX_LISTED
+from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.requests.received import checked_balance, checked_coin
 from cluster.protocol.requests.wallet_payloads import (
-    MAX_LISTED,
     AddressTaken,
     GetOverview,
     GetPayments,
@@ -31,20 +26,19 @@ from cluster.protocol.requests.wallet_payloads import (
     ReceiptsShown,
     TakeAddress,
     Token,
-    TransactionShown,
 )
-from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.requests.wallet_results import (
+    Utxo,
+)
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
     "Reader",
-    "WalletReport",
     "fetch_coins",
     "fetch_payments",
     "fetch_report",
     "newest_signed",
     "take_address",
-    "with_channels",
     "withdrawal_receipts",
 ]
 
@@ -65,41 +59,10 @@ class Reader(Protocol):
         """Send a request, and return the answer. Raise the service's error, or PeerError."""
 
 
-class WalletReport(NamedTuple):
-    """A wallet as the first device reports it. `left_out` counts the transactions too old for `history`."""
-
-    balance: Balance
-    freshness: Freshness
-    history: History
-    left_out: int
-
-
-def fetch_report(service: Reader, *, with_history: bool) -> WalletReport:
+def fetch_report(service: Reader, *, with_history: bool) -> Overview:
     """Return the wallet's balance and, if wanted, its history. Raise ChainError if the balance is unknown."""
     said = service.ask(GetOverview(MAX_LISTED if with_history else 0), Overview)
-    has_payments = any(entry.payment_id for entry in said.history)
-    listed = service.ask(GetPayments("", MAX_LISTED), PaymentList).payments if has_payments else ()
-    payments = {payment.id: info_of(payment) for payment in listed}
-    history = History(
-        tuple(_entry(entry, payments.get(entry.payment_id)) for entry in reversed(said.history)),
-        tuple(UnfinishedPayment(entry.txid, entry.state) for entry in said.unfinished),
-        frozenset(entry.txid for entry in said.history if entry.state == "signed"),
-        {entry.txid: one_line(entry.summary) for entry in said.unfinished},
-    )
-    freshness = Freshness(said.height, said.tip_s or None, said.synced_s or None, said.trouble)
-    charter = service.wallet.charter
-    balance = replace(
-        Balance(charter.name, **asdict(said.funds)), leaf_warnings=warnings_in(said.funds, charter)
-    )
-    return WalletReport(balance, freshness, history, said.left_out)
-
-
-def with_channels(service: Reader, report: WalletReport) -> WalletReport:
-    """Add what is ours in channels to a report."""
-    said = service.ask(GetChannelFunds(), ChannelFundsShown).wallets
-    funds = {one_line(each.wallet): convert(each, ChannelFunds, from_attributes=True) for each in said}
-    balance = replace(report.balance, in_channels=funds.get(service.wallet.charter.name))
-    return report._replace(balance=balance)
+    return replace(said, balance=checked_balance(said.balance, service.wallet.charter))
 
 
 def fetch_coins(service: Reader) -> tuple[Utxo, ...]:
@@ -108,7 +71,7 @@ def fetch_coins(service: Reader) -> tuple[Utxo, ...]:
     coins = list(first.coins)
     for skip in range(COINS_PER_PAGE, min(first.count, _MAX_COINS), COINS_PER_PAGE):
         coins += service.ask(GetCoins(skip), CoinsShown).coins
-    listed = (_utxo(coin, service.wallet.charter) for coin in coins)
+    listed = (checked_coin(coin, service.wallet.charter) for coin in coins)
     utxos = tuple({utxo.coin: utxo for utxo in listed}.values())
     if len(utxos) != first.count or sum(utxo.sats for utxo in utxos) != first.total_sats:
         raise PeerError(
@@ -118,26 +81,12 @@ def fetch_coins(service: Reader) -> tuple[Utxo, ...]:
     return utxos
 
 
-def _utxo(shown: CoinShown, charter: Charter) -> Utxo:
-    return Utxo(
-        coin=f"{shown.txid}:{shown.vout}",
-        sats=shown.sats,
-        address=shown.address,
-        label=shown.label,
-        frozen=shown.use == "frozen",
-        confirmations=shown.confirmations,
-        ready=shown.use == "available" or (shown.use != "unconfirmed" and shown.confirmations > 0),
-        promised=shown.use == "reserved",
-        leaves=openings_in(shown, charter),
-    )
-
-
 def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[list[PaymentInfo], str]:
     """Return the payment `name`, or else the newest `most` and the open ones; and the chain backend's fault, or ""."""
     said = service.ask(GetPayments(name, min(most, MAX_LISTED), sync=True), PaymentList)
     if name and len(said.payments) != 1:
         raise PeerError("the first device did not answer with one payment", code="malformed-reply")
-    return [info_of(payment) for payment in said.payments], said.trouble
+    return list(said.payments), said.trouble
 
 
 def withdrawal_receipts(service: ServiceConnection, payment: PaymentInfo) -> ReceiptsShown | None:
@@ -170,26 +119,4 @@ def take_address(service: ServiceConnection, label: str) -> NewAddress:
     datadir, name = service.node.datadir, service.wallet.charter.name
     taken = service.ask(TakeAddress(token, label, process_gap_end(datadir, name)), AddressTaken)
     address, index = process_address(datadir, name, taken.index)
-    return NewAddress(
-        address,
-        index,
-        one_line(taken.warning),
-        is_old_copy=taken.is_old_copy,
-        is_reused=taken.is_reused,
-    )
-
-
-def _entry(shown: TransactionShown, payment: PaymentInfo | None) -> HistoryEntry:
-    entry = HistoryEntry(
-        txid=shown.txid,
-        sats=shown.sats,
-        fee_sats=shown.fee_sats,
-        height=shown.height or None,
-        time=shown.at_s,
-        label=shown.label,
-        reverted=shown.state == "reverted",
-        payment=shown.payment_id or None,
-    )
-    if payment is None:
-        return entry
-    return entry.paying(payment.kind, next(iter(payment.outputs), None), len(payment.outputs), payment.note)
+    return NewAddress(address, index, taken.warning, is_old_copy=taken.is_old_copy, is_reused=taken.is_reused)

@@ -20,7 +20,7 @@ from assent._client.rescue.rivals import Rivals
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.io.walletdb.database import Utxo
-from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payment_terms import OnChain
 from cluster.protocol.records.payments import PaymentKind
 from taproot import DUST_SATS, Coin, OutPoint
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Protocol
 
-from msgspec import Struct, to_builtins
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from assent._client.signing.awaited_words import lacking_view, still_condition, still_text
@@ -45,6 +45,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
+from cluster.protocol.requests.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_news
@@ -74,26 +75,6 @@ class _HasNodes(Protocol):
     @property
     def nodes(self) -> dict[bytes, NodeView]:
         """The latest verdict and reachability of each node, by its identity key."""
-
-
-class NodeVerdict(Struct, frozen=True, omit_defaults=True):
-    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict.
-
-    With `approver`, it is a person's reply instead: `node` is their name, and `decision` is approve or refuse.
-    `waits_for` says what must still happen for this node to sign, if the quorum with the fewest acts has it.
-    `wait_kinds` has the kind of each of those sentences. `wait_left_s` is how long the node still waited for the
-    signers that its policy names, and `delay_ends_ms` is when its delay ends. Each is None without such a wait.
-    """
-
-    node: str
-    reach: str
-    decision: str | None
-    codes: tuple[str, ...]
-    approver: bool = False
-    waits_for: tuple[str, ...] = ()
-    wait_kinds: tuple[str, ...] = ()
-    wait_left_s: int | None = None
-    delay_ends_ms: int | None = None
 
 
 class Verdicts:

@@ -14,7 +14,6 @@ from assent._client.payments.driving.refused_here import WITHDRAWN_BY_REFUSAL, p
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.relayed.connection import OwnerProof, ServiceConnection
 from assent._client.relayed.reading import fetch_payments
-from assent._client.relayed.views import info_of
 from assent._client.session import ClientSession
 from assent._client.syncing.state import open_wallet
 from assent.cli.call import Call
@@ -98,4 +97,4 @@ def _at_first_device(call: Call, request: RequestShown) -> PaymentInfo | None:
     if drafted.psbt or (proof is None and not _may_read_passphrase(call)):
         return None
     proof = proof or OwnerProof(signer=owner_signer(call, service.node))
-    return info_of(expect(service.call(ConfirmDraft(drafted.token), proof)[1], Accepted).payment)
+    return expect(service.call(ConfirmDraft(drafted.token), proof)[1], Accepted).payment

@@ -12,8 +12,7 @@ import click
 from msgspec.structs import asdict
 
 from assent._client.books import holdings
-from assent._client.books.channels import ChannelFunds
-from assent._client.books.holdings import Balance, Freshness, History, HistoryEntry, Utxo
+from assent._client.books.holdings import History
 from assent._client.channels.stored_capacity import Capacity
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
@@ -29,11 +28,12 @@ from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
+from cluster.protocol.requests.wallet_results import Balance, ChannelFunds, Freshness, HistoryEntry, Utxo
 from cluster.protocol.wallets.leaf_locks import LeafOpening, day
 from policy.profile.wording import remaining, sats
 
 if TYPE_CHECKING:
-    from assent._client.relayed.reading import WalletReport
+    from cluster.protocol.requests.wallet_payloads import Overview
 
 __all__ = ["balance", "coins", "history"]
 
@@ -96,7 +96,7 @@ def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
     return balances
 
 
-def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
+def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> Overview | None:
     if is_approver(call):
         from assent._client.relayed.reading import fetch_report
         from assent.cli.approver_reader import reading
@@ -197,7 +197,7 @@ def history(call: Call, *, wallet: str) -> None:
     if (report := _relayed_report(call, wallet, with_history=True)) is not None:
         if report.left_out:
             call.output.talk(f"{report.left_out:,} older transactions are left out; `assent ui` shows all")
-        _print_history(call.output, report.history, report.freshness)
+        _print_history(call.output, History(report.history[::-1], report.unfinished), report.freshness)
         return
     # Imported late: `balance` needs none of the code that asks a node.
     from assent._client.payments.commands.payment_search import look_for_payments
@@ -223,7 +223,7 @@ def _print_history(output: Output, result: History, freshness: Freshness) -> Non
             if payment.state == "signed"
             else "is not signed yet"
         )
-        output.talk(f"{result.summaries[payment.txid]} {state}; see `assent payments`", Level.WARNING)
+        output.talk(f"{payment.summary} {state}; see `assent payments`", Level.WARNING)
     facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
     parts = [_history_text(result)] if result.entries else []
     if result.lightning or result.channel_changes:
@@ -364,7 +364,7 @@ def _opening_note(opens: LeafOpening) -> str:
 def _history_text(result: History) -> str:
     entries = result.entries
     times = [f"{datetime.fromtimestamp(entry.time).astimezone():%Y-%m-%d %H:%M}" for entry in entries]
-    notes = [_history_notes(entry, is_unsent=entry.txid in result.unsent) for entry in entries]
+    notes = [_history_notes(entry) for entry in entries]
     if not sys.stdout.isatty():
         rows = zip(times, entries, notes, strict=True)
         return "\n".join(_joined(when, f"{entry.sats:+_}sat", entry.txid, note) for when, entry, note in rows)
@@ -377,8 +377,8 @@ def _history_text(result: History) -> str:
     )
 
 
-def _history_notes(entry: HistoryEntry, *, is_unsent: bool) -> str:
-    status = "(signed; not known to be on the network)" if is_unsent else "(unconfirmed)"
+def _history_notes(entry: HistoryEntry) -> str:
+    status = "(signed; not known to be on the network)" if entry.unsent else "(unconfirmed)"
     if entry.reverted:
         status = "(taken back by a reorg; not in the balance)"
     texts = dict.fromkeys((entry.note, entry.label))

@@ -9,10 +9,10 @@ import click
 from assent._client.books import holdings
 from assent._client.books.unpaid_reports import confirming_absence
 from assent._client.client_device import reject_viewer
-from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
+from assent._client.payment_state.model import FINAL_DEPTH, OPEN, Status
 from assent._client.payments.commands.payment_search import look_for_payments
 from assent._client.payments.results.listing import as_confirmed, kept_payment, list_payments
-from assent._client.payments.results.results import AttemptInfo, PaymentInfo
+from assent._client.payments.results.results import PaymentInfo
 from assent._client.payments.wording import msats
 from assent._client.session import ClientSession
 from assent._client.signing.awaited_words import awaited_line
@@ -35,22 +35,40 @@ from cluster.process.config import read_config
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import Origin
 from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.requests.payment_results import AttemptInfo
+from cluster.protocol.requests.payment_stages import NOBODY_PAID, Stage, stage_of
 from policy.profile.wording import rate, sats
 
 __all__ = ["payment_text", "payments", "payments_text", "show_payments"]
 
-_UNPAID_STAGES = {
-    InvoiceStage.LOCKUP_BROADCAST: "lockup broadcast",
-    InvoiceStage.LOCKED: "lockup confirmed, no receipt yet",
-    InvoiceStage.CLAIMED: "claimed, no receipt",
-    InvoiceStage.REFUND_DUE: "refund due",
+_WORDS = {
+    Stage.WAITING: "awaiting approval",
+    Stage.NOT_KEPT: "pending (not in the state store)",
+    Stage.HELD: "held (may be paid)",
+    Stage.MOVING: "broadcast, within the wallet",
+    Stage.FEE_ONLY: "confirmed, within the wallet",
+    Stage.RECEIVED: "confirmed",
+    Stage.CANCELLING: "cancelling (can still be paid)",
+    Stage.STILL_PAYABLE: "stopped after signing",
+    Stage.WITHDRAWN: "cancelled, not sent",
+    Stage.SWAP_SENT: "lockup broadcast",
+    Stage.SWAP_CLAIMED: "claimed, no receipt",
+    Stage.SWAP_PAID: "paid",
+    Stage.SWAP_REFUND_DUE: "refund due",
+    Stage.SWAP_REFUNDED: "refunded",
+    Stage.LN_QUEUED: "queued",
+    Stage.LN_SENDING: "sending",
+    Stage.LN_PAID: "paid",
+    Stage.LN_UNPROVEN: "reported as paid, no receipt",
+    Stage.LN_FAILED: "not paid",
+    Stage.PERHAPS_PAID: "perhaps paid",
+} | {
+    stage: f"failed: {stage}"
+    for stage in (Stage.REFUSED, Stage.EXPIRED, Stage.REJECTED, Stage.CONFLICT, Stage.DUPLICATE)
 }
+"""The words for each stage whose value does not say it."""
 
-_BY_CHANNEL = {
-    Status.CONFIRMED: "paid",
-    Status.BROADCAST: "sending",
-    Status.CANCELLING: "cancelling (can still be paid)",
-}
+_REVERSIBLE = NOBODY_PAID | {Stage.DUPLICATE, Stage.SWAP_PAID, Stage.SWAP_REFUNDED}
 
 _ORIGINS = {
     "dashboard": "the dashboard",
@@ -262,33 +280,19 @@ def _is_held(payment: PaymentInfo) -> bool:
 
 
 def _status(payment: PaymentInfo) -> str:
-    if payment.condition is PaymentCondition.NOT_KEPT:
-        return "pending (not in the state store)"
-    return "held (may be paid)" if _is_held(payment) and payment.status in OPEN else _progress(payment)
-
-
-def _progress(payment: PaymentInfo) -> str:
-    stage = InvoiceStage.UNFUNDED if payment.invoice is None else payment.invoice.stage
-    if payment.channel is not None and (text := _BY_CHANNEL.get(payment.status)):
-        return text
-    if stage in (InvoiceStage.PAID, InvoiceStage.REFUNDED):
-        return stage if payment.final else f"{stage} (not final yet)"
-    if stage in _UNPAID_STAGES:
-        return _UNPAID_STAGES[stage]
-    text = "cancelled, not sent" if payment.status is Status.WITHDRAWN else payment.status.replace("_", " ")
-    if payment.status is Status.FAILED:
-        text += f": {payment.reason}"
-    if payment.status is Status.AWAITING_APPROVAL and payment.condition is PaymentCondition.ONLY_DELAY:
-        text = "waiting for a delay"
-    refusers = [one_line(said.node) for said in payment.approvals if said.decision == "refuse"]
-    if payment.status is Status.AWAITING_APPROVAL and refusers:
-        return f"{text} (refused by {', '.join(refusers)})"
-    if payment.final or payment.status in OPEN:
-        return text
-    if payment.status is Status.CONFIRMED:
+    stage = stage_of(payment)
+    text = _WORDS.get(stage, stage.value)
+    if stage is Stage.WAITING:
+        text = "waiting for a delay" if payment.condition is PaymentCondition.ONLY_DELAY else text
+        refusers = [one_line(said.node) for said in payment.approvals if said.decision == "refuse"]
+        return f"{text} (refused by {', '.join(refusers)})" if refusers else text
+    if stage is Stage.SWAP_SENT and payment.confirmations:
+        return "lockup confirmed, no receipt yet"
+    if payment.can_be_mined:
+        return f"{text} (can still be mined)"
+    if stage in (Stage.CONFIRMED, Stage.FEE_ONLY, Stage.RECEIVED) and not payment.final:
         return f"{text} ({payment.confirmations} of {FINAL_DEPTH} blocks)"
-    is_ruled_out = payment.status is Status.CANCELLED or payment.condition is PaymentCondition.RULED_OUT
-    return f"{text} (not final yet)" if is_ruled_out else f"{text} (can still be mined)"
+    return f"{text} (not final yet)" if stage in _REVERSIBLE and not payment.final else text
 
 
 def _attempt(output: Output, attempt: AttemptInfo) -> str:
@@ -297,7 +301,8 @@ def _attempt(output: Output, attempt: AttemptInfo) -> str:
     stopped = "" if attempt.stopped is None or attempt.confirmations else f", given up ({attempt.stopped})"
     fee = f"fee {output.amounts(sats(attempt.fee_sats))}"
     fee += "" if attempt.paid_rate_kvb is None else f" at {rate(attempt.paid_rate_kvb)}"
-    return f"{attempt.txid} ({attempt.role}, {fee}): {state}{stopped}"
+    refused = f", refused by {one_line(', '.join(attempt.refused_by))}" if attempt.refused_by else ""
+    return f"{attempt.txid} ({attempt.role}, {fee}): {state}{stopped}{refused}"
 
 
 def _verdict(verdict: NodeVerdict) -> str:

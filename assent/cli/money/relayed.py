@@ -20,13 +20,7 @@ from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
-from assent._client.relayed.reading import (
-    WalletReport,
-    fetch_report,
-    newest_signed,
-    with_channels,
-    withdrawal_receipts,
-)
+from assent._client.relayed.reading import fetch_report, newest_signed, withdrawal_receipts
 from assent.cli.call import Call
 from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.payee_texts import receipt_text, showing_delivered
@@ -36,14 +30,13 @@ from assent.cli.owner import owner_signer
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from cluster.admin.confirmations import confirmations_text
-from cluster.errors import ClusterError, ConfigError, Refused, one_line
+from cluster.errors import ConfigError, Refused
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import Labels
 from cluster.process.config import read_config
 from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.wallet_payloads import DraftBump, DraftCancel
-from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.requests.wallet_payloads import DraftBump, DraftCancel, Overview
 from taproot import Network
 
 __all__ = ["bump_relayed", "cancel_relayed", "first_device", "pay_relayed", "relayed_report"]
@@ -54,7 +47,7 @@ def first_device(call: Call, wallet: str) -> ServiceConnection:
     return ServiceConnection.open(call.locate(), wallet)
 
 
-def relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
+def relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> Overview | None:
     """Return the first device's report of a wallet, or None if this device should read the chain itself.
 
     It does so if it has its own chain backend, or if the first device does not answer.
@@ -62,19 +55,12 @@ def relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> Wa
     if read_config(call.locate("client")).chain:
         return None
     try:
-        service = first_device(call, wallet)
-        report = fetch_report(service, with_history=with_history)
+        return fetch_report(first_device(call, wallet), with_history=with_history)
     except RelayError as error:
         call.output.talk(
             f"{error}; reading the chain here instead, which shows no open payments", Level.WARNING
         )
         return None
-    try:
-        return report if with_history else with_channels(service, report)
-    except ClusterError as error:
-        if is_channel_wallet(service.wallet.charter):
-            call.output.talk(f"what is in channels is left out: {error}", Level.WARNING)
-        return report
 
 
 def pay_relayed(
@@ -178,7 +164,7 @@ def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, y
         result = command.cancel(wish)
         if receipts := withdrawal_receipts(command.service, result.payment):
             text = confirmations_text("the withdrawal", receipts.confirmed, receipts.unconfirmed)
-            call.output.talk(f"the first device says: {one_line(text)}")
+            call.output.talk(f"the first device says: {text}")
         print_payment(call.output, result)
 
 

@@ -12,6 +12,7 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.requests.payment_stages import Stage, stage_of
 from policy.profile.wording import sats
 
 __all__ = ["late_signature_text", "print_payment", "print_preview"]
@@ -21,11 +22,13 @@ _LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
 
 def late_signature_text(payment: PaymentInfo) -> str:
     """Say that a stopped payment can still be mined, or return "" if it cannot."""
-    if payment.final or payment.condition is PaymentCondition.RULED_OUT:
+    if not payment.can_be_mined:
         return ""
+    is_signed = stage_of(payment) is Stage.STILL_PAYABLE
+    why = "it was signed, so" if is_signed else "if it was signed and the coordinator withholds that,"
     return (
-        "if it was signed and the coordinator withholds that, it can still be mined; a later payment that spends "
-        f"one of its coins rules that out at no cost, or `assent cancel {payment.id[:12]} --on-chain` does now"
+        f"{why} it can still be mined; a later payment that spends one of its coins rules that out at no cost, "
+        f"or `assent cancel {payment.id[:12]} --on-chain` does now"
     )
 
 
@@ -44,7 +47,9 @@ def print_payment(output: Output, result: PaymentResult) -> None:
         case Status.CANCELLING:
             text = f"{result.txid} is unconfirmed; until it confirms, payment {short_id} can still be mined"
         case Status.WITHDRAWN | Status.FAILED:
-            text = f"payment {short_id} is cancelled, not sent, and its coins are free"
+            is_signed = stage_of(payment) is Stage.STILL_PAYABLE
+            stopped = "stopped after signing" if is_signed else "cancelled, not sent"
+            text = f"payment {short_id} is {stopped}, and its coins are free"
             if caveat := late_signature_text(payment):
                 output.talk(caveat)
         case _:

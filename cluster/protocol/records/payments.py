@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta, Struct
@@ -19,6 +18,10 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
 from cluster.protocol.records.moves import MoveRecord
 from cluster.protocol.records.own import OWN_KINDS
+from cluster.protocol.records.payment_terms import Origin as Origin  # noqa: PLC0414
+from cluster.protocol.records.payment_terms import PaymentKind as PaymentKind  # noqa: PLC0414
+from cluster.protocol.records.payment_terms import Role as Role  # noqa: PLC0414
+from cluster.protocol.records.payment_terms import StopReason as StopReason  # noqa: PLC0414
 from cluster.protocol.records.tokens import TOKEN_KINDS
 from taproot.invoices import MAX_ORDERED_CHARS
 
@@ -29,47 +32,6 @@ _Sats = Annotated[int, Meta(ge=0, le=2**53)]
 _Msat = Annotated[int, Meta(ge=0, le=21 * 10**17)]
 _Invoice = Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
-
-
-class PaymentKind(StrEnum):
-    """The purpose of a payment."""
-
-    PAY = "pay"
-    SWEEP = "sweep"
-    CONSOLIDATE = "consolidate"
-    INVOICE = "invoice"
-    REFUND = "refund"
-    RESCUE = "rescue"
-
-
-class Origin(StrEnum):
-    """Where a payment was started. CHAIN marks a confirmed spend that this client had no record of."""
-
-    TERMINAL = "terminal"
-    DEVICE = "device"
-    TOKEN = "token"  # noqa: S105
-    CHAIN = "chain"
-
-
-class Role(StrEnum):
-    """The purpose of one transaction of a payment."""
-
-    PAY = "pay"
-    BUMP = "bump"
-    CANCEL = "cancel"
-
-
-class StopReason(StrEnum):
-    """Why a payment or an attempt was stopped: by its owner (WITHDRAW, CANCEL), or by a failure."""
-
-    WITHDRAW = "withdraw"
-    CANCEL = "cancel"
-    REFUSED = "refused"
-    REJECTED = "rejected"
-    EXPIRED = "expired"
-    CONFLICT = "conflict"
-    DUPLICATE = "duplicate"
-    REFUNDED = "refunded"  # an invoice's coins came back; this follows from the chain, and is never stored
 
 
 class PaymentOutput(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -7,7 +7,8 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import Code
-from cluster.protocol.requests.wallet_payloads import Payload, ShortText
+from cluster.protocol.requests.bounds import ShortText
+from cluster.protocol.requests.wallet_payloads import Payload
 
 MAX_ALARMS = 32
 

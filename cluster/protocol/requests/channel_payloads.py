@@ -7,7 +7,8 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import MAX_NODES, Code
-from cluster.protocol.requests.wallet_payloads import MAX_LISTED, HexText, Instant, Payload, Sats, ShortText
+from cluster.protocol.requests.bounds import HexText, Sats, ShortText
+from cluster.protocol.requests.wallet_payloads import Payload
 
 MAX_CHANNEL_WALLETS = 8
 MAX_WARNINGS = 3
@@ -100,27 +101,3 @@ class AbilitiesShown(Payload, frozen=True, tag="abilities"):
 
     listed: ChannelsShown
     wallets: Annotated[tuple[WalletAbilities, ...], Meta(max_length=MAX_CHANNEL_WALLETS)] = ()
-
-
-class GetChannelFunds(Payload, frozen=True, tag="get-channel-funds"):
-    """A request for the stored accounts of the channels."""
-
-
-class WalletChannelFunds(Payload, frozen=True):
-    """The `ChannelFunds` of a wallet, and its newest transactions that `moves` money into or out of a channel."""
-
-    wallet: ShortText
-    opening_sats: Sats
-    open_sats: Sats
-    in_flight_sats: Sats
-    closing_sats: Sats
-    total_sats: Sats
-    total_msat: Annotated[int, Meta(ge=0)]
-    as_of_ms: Instant
-    moves: Annotated[tuple[HexText, ...], Meta(max_length=MAX_LISTED)]
-
-
-class ChannelFundsShown(Payload, frozen=True, tag="channel-funds"):
-    """The channel wallets of which a channel is known."""
-
-    wallets: Annotated[tuple[WalletChannelFunds, ...], Meta(max_length=MAX_CHANNEL_WALLETS)] = ()

@@ -11,27 +11,21 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import Bytes16, Code, Note, PayeeText
-from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
-from cluster.protocol.requests.wallet_payloads import (
-    MAX_SATS,
+from cluster.protocol.requests.bounds import (
     HexText,
     Instant,
     LongText,
-    PayeeTextsShown,
-    Payload,
+    Msat,
     PaymentId,
     Sats,
     ShortText,
 )
-from taproot.invoices import MAX_ORDERED_CHARS
+from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
+from cluster.protocol.requests.payment_results import PaidInvoice, PaymentInfo
+from cluster.protocol.requests.wallet_payloads import Payload
 
 MAX_RECENT = 10
 """The most payments, and the most invoices, of one wallet in an overview."""
-
-PaidInvoice = Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
-"""Only an offer's invoice can exceed a `LongText`."""
-
-Msat = Annotated[int, Meta(ge=0, le=MAX_SATS * 1000)]
 
 
 class GetLightning(Payload, frozen=True, tag="get-lightning"):
@@ -103,27 +97,9 @@ class CancelInvoice(Payload, frozen=True, tag="cancel-invoice"):
 
 
 class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
-    """A payment through channels. The device reads the payee and the amount from `invoice` itself.
+    """A payment through channels. The device reads the payee and the amount from its invoice itself."""
 
-    `status` is that of `assent payments`, with hyphens. Only the device on which it was entered gets the `number`.
-    `address` is the Lightning address, or the LNURL's host, that the first device claims to have asked.
-    An overview has no `payee_texts`.
-    """
-
-    id: PaymentId
-    invoice: PaidInvoice
-    status: Code
-    explanation: ShortText
-    note: Note
-    created_ms: Instant
-    max_fee_msat: Msat
-    fee_msat: Msat | None
-    preimage: HexText | None
-    request_id: HexText | None
-    number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
-    perhaps_paid: bool = False
-    address: ShortText = ""
-    payee_texts: PayeeTextsShown | None = None
+    payment: PaymentInfo
 
 
 class InvoiceQuoted(Payload, frozen=True, tag="invoice-quoted"):
@@ -179,7 +155,7 @@ class LightningWalletShown(Payload, frozen=True):
     holder: ShortText
     sendable_msat: Msat | None
     receivable_msat: Msat | None
-    payments: Annotated[tuple[ChannelPaymentShown, ...], Meta(max_length=MAX_RECENT)]
+    payments: Annotated[tuple[PaymentInfo, ...], Meta(max_length=MAX_RECENT)]
     invoices: Annotated[tuple[OwnInvoiceShown, ...], Meta(max_length=MAX_RECENT)]
 
 

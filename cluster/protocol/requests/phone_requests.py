@@ -14,12 +14,7 @@ from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
-from cluster.protocol.requests.channel_payloads import (
-    AbilitiesShown,
-    ChannelFundsShown,
-    GetAbilities,
-    GetChannelFunds,
-)
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
 from cluster.protocol.requests.invoice_payloads import (
     GetChannelPayment,
     GetInvoice,
@@ -30,6 +25,7 @@ from cluster.protocol.requests.invoice_payloads import (
     PaySource,
 )
 from cluster.protocol.requests.list_payloads import ListResult, ListWish
+from cluster.protocol.requests.received import escaped
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,
     AddressTaken,
@@ -69,7 +65,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 
 _Reading = (
     GetBooks | GetPrice | GetAbilities | GetOverview | GetPayments | GetStanding
-    | ListWish | GetNodeAlarms | GetChannelFunds | GetLightning | GetChannelPayment | GetInvoice
+    | ListWish | GetNodeAlarms | GetLightning | GetChannelPayment | GetInvoice
 )  # fmt: skip
 _Harmless = (
     _Reading | DraftBump | QuoteFees | LabelAddress | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
@@ -103,7 +99,6 @@ class PhoneRequest(Payload, frozen=True):
 Result = (
     BooksPart | FeeQuotes | PriceShown | AbilitiesShown | ListResult | NodeAlarms
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
-    | ChannelFundsShown
 )  # fmt: skip
 
 
@@ -196,11 +191,11 @@ def read_result[Wanted: Result](
 
 
 def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Result]:
-    """Verify a reply of any kind, also a failure. Raise PeerError unless the client that was asked signed it."""
+    """Verify a reply of any kind, and escape its texts. Raise PeerError unless the client that was asked signed it."""
     try:
         signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
         if signed.sender in answering_keys(question, roster):
-            return signed.sender, decode(signed.body, _Answer).result
+            return signed.sender, escaped(decode(signed.body, _Answer).result)
     except (ValueError, BadSignatureError):
         pass
     raise _malformed()

@@ -6,40 +6,31 @@ A replayed request therefore changes nothing, whatever the clocks say.
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated
 
 from msgspec import Meta, Struct
-from msgspec.structs import replace
 
-from cluster.protocol.messages.signing import MAX_CODES
 from cluster.protocol.messages.types import MAX_NODES, Bytes16, Code, Count, Note, PayeeText
-from cluster.protocol.requests.conditions import PaymentCondition
-from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES
+from cluster.protocol.records.payment_terms import Role
+from cluster.protocol.requests.bounds import (
+    MAX_LISTED,
+    MAX_PAYEES,
+    HexText,
+    Instant,
+    LongText,
+    PaymentId,
+    Sats,
+    Seconds,
+    ShortText,
+)
+from cluster.protocol.requests.payment_results import PaymentInfo, PaymentResult
+from cluster.protocol.requests.wallet_results import Balance, Freshness, HistoryEntry, UnfinishedPayment
 
-MAX_SATS = 21 * 10**14
-MAX_PAYEES = 4_000
 MAX_QUOTES = 4
 MAX_LABELS = 4
-MAX_LISTED = 1_000
-"""The most payments, and the most transactions, in one answer."""
 
-Sats = Annotated[int, Meta(ge=0, le=MAX_SATS)]
-SignedSats = Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
-Seconds = Annotated[int, Meta(ge=0, le=2**36)]
-ShortText = Annotated[str, Meta(max_length=400)]
-LongText = Annotated[str, Meta(max_length=8_192)]
-HexText = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
-PaymentId = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
-Instant = Annotated[int, Meta(ge=0, le=2**46)]
-Role = Literal["pay", "bump", "cancel"]
 Blocks = Annotated[int, Meta(ge=1, le=1008)]
-LeafTime = Annotated[int, Meta(gt=-(2**39), lt=2**39)]
 Limit = Annotated[int, Meta(ge=0, le=MAX_LISTED)]
-
-Status = Literal[
-    "queued", "awaiting_approval", "signed", "broadcast", "confirmed",
-    "cancelling", "cancelled", "withdrawn", "failed",
-]  # fmt: skip
 
 
 class Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -166,167 +157,23 @@ class GetLane(Payload, frozen=True, tag="get-lane"):
 # Answers.
 
 
-class VerdictShown(Payload, frozen=True):
-    """A node's reachability and its verdict on a request, or an `approver`'s reply. `decision` is None without one."""
-
-    node: ShortText
-    reach: ShortText
-    decision: Literal["approve", "ask", "wait", "refuse"] | None
-    codes: Annotated[tuple[Code, ...], Meta(max_length=MAX_CODES)]
-    approver: bool = False
-    wait_left_s: Seconds | None = None
-
-
-VerdictsShown = Annotated[tuple[VerdictShown, ...], Meta(max_length=2 * MAX_NODES)]
-
-
-class OutputShown(Payload, frozen=True):
-    """One payee of a stored payment. `address` is None for a script without one."""
-
-    address: Annotated[str, Meta(pattern=r"^[0-9A-Za-z]{1,100}\Z")] | None
-    sats: Sats
-    name: ShortText
-
-
-class AttemptShown(Payload, frozen=True):
-    """One transaction of a payment. `stopped` says why it was given up."""
-
-    txid: HexText
-    role: Role
-    leaf: ShortText
-    fee_sats: Sats
-    rate_kvb: Sats
-    signed: bool
-    broadcast: bool
-    confirmations: Count
-    stopped: Code | None
-    paid_rate_kvb: Sats | None = None
-
-
-class InvoiceShown(Payload, frozen=True):
-    """How far the payment of a Lightning invoice has come. A `Code` has no underscores, so `stage` has hyphens."""
-
-    stage: Code
-    payment_hash: HexText
-    swap: HexText | None
-    refund_height: Count | None
-    preimage: HexText | None
-
-
-class PayeeTextsShown(Payload, frozen=True):
-    """What an LNURL's server sent with a payment's invoice. `message` and `url` are empty until that is paid."""
-
-    description: PayeeText = ""
-    message: PayeeText = ""
-    url: PayeeText = ""
-
-
-class PaymentShown(Payload, frozen=True):
-    """A payment as the first device reports it, with the fields of `assent payments --json`.
-
-    Only the device on which the payment was entered gets the `number` that approvers may have to type.
-    A list of several payments has no `payee_texts`.
-    """
-
-    id: PaymentId
-    key: ShortText | None
-    kind: Code
-    status: Status
-    reason: Code | None
-    explanation: Note
-    final: bool
-    confirmations: Count
-    txid: HexText | None
-    summary: LongText
-    outputs: Annotated[tuple[OutputShown, ...], Meta(max_length=MAX_PAYEES)]
-    note: Note
-    origin: Code
-    device: ShortText
-    created_ms: Instant
-    deadline_ms: Instant
-    replaces: PaymentId | None
-    attempts: Annotated[tuple[AttemptShown, ...], Meta(max_length=MAX_LISTED)]
-    approvals: VerdictsShown
-    request_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")] | None
-    number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
-    invoice: InvoiceShown | None = None
-    condition: PaymentCondition | None = None
-    perhaps_paid: bool = False
-    payee_texts: PayeeTextsShown | None = None
-
-    def with_json_stage(self) -> PaymentShown:
-        """Return the payment with its invoice's stage spelled as in `--json`. The result must not be sent or stored."""
-        if self.invoice is None:
-            return self
-        return replace(self, invoice=replace(self.invoice, stage=self.invoice.stage.replace("-", "_")))
-
-
-PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]
-
-
-class LeafWarningShown(Payload, frozen=True):
-    """A `LeafWarning`, without what the device knows from the charter."""
-
-    leaf: ShortText
-    sats: Sats
-    open_sats: Sats
-    opens_time: LeafTime
-
-
-class Funds(Payload, frozen=True):
-    """A wallet's balance. The first five sums count each coin once; the next two divide it by confirmations.
-
-    `channel_reserve_sats` is the part of `reserved_sats` that must stay to close the wallet's channels by force.
-    """
-
-    available_sats: Sats
-    reserved_sats: Sats
-    unconfirmed_sats: Sats
-    frozen_sats: Sats
-    in_swaps_sats: Sats
-    ready_sats: Sats
-    waiting_sats: Sats
-    channel_reserve_sats: Sats = 0
-    leaf_warnings: Annotated[tuple[LeafWarningShown, ...], Meta(max_length=MAX_RECOVERY_LEAVES)] = ()
-
-
-class TransactionShown(Payload, frozen=True):
-    """One history entry. `sats` is its effect on the balance, and `height` is 0 unless it is confirmed."""
-
-    txid: HexText
-    sats: SignedSats
-    fee_sats: SignedSats | None
-    height: Count
-    at_s: Seconds
-    state: Code
-    label: ShortText
-    payment_id: HexText
-
-
-class UnfinishedShown(Payload, frozen=True):
-    """A transaction of a payment that is not known to be on the network. `state` is `asked` or `signed`."""
-
-    txid: HexText
-    state: Code
-    summary: ShortText
+_Payments = Annotated[tuple[PaymentInfo, ...], Meta(max_length=MAX_LISTED)]
 
 
 class Overview(Payload, frozen=True, tag="overview"):
-    """The balance, the payments that have no transaction on the network, and the history, both newest first.
+    """The balance, the open or lately stopped `payments` that are not in the history, and the history, newest first.
 
-    If the chain backend is unreachable, `tip_s` is 0, `trouble` says why, and `synced_s` is the time of the last
-    known block. A wallet that was never synced has no overview: the answer is `Failed`.
+    `earlier` has the history's payments and the other newest ones, as far as they fit. `left_out` counts the
+    transactions that are too old. A wallet that was never synced has no overview: the answer is `Failed`.
     """
 
-    funds: Funds
-    height: Count
-    tip_s: Seconds
-    trouble: ShortText
-    payments: PaymentsShown
-    history: Annotated[tuple[TransactionShown, ...], Meta(max_length=MAX_LISTED)]
-    left_out: Count
-    synced_s: Seconds = 0
-    unfinished: Annotated[tuple[UnfinishedShown, ...], Meta(max_length=MAX_LISTED)] = ()
+    balance: Balance
+    freshness: Freshness
+    payments: _Payments = ()
+    history: Annotated[tuple[HistoryEntry, ...], Meta(max_length=MAX_LISTED)] = ()
+    left_out: Count = 0
+    unfinished: Annotated[tuple[UnfinishedPayment, ...], Meta(max_length=MAX_LISTED)] = ()
+    earlier: _Payments = ()
 
 
 class ReceiptsShown(Payload, frozen=True):
@@ -339,7 +186,7 @@ class ReceiptsShown(Payload, frozen=True):
 class PaymentList(Payload, frozen=True, tag="payments"):
     """Payments, oldest first. `trouble` says why a sync failed, and `withdrawal` is about a payment that was named."""
 
-    payments: PaymentsShown
+    payments: _Payments
     trouble: ShortText = ""
     withdrawal: ReceiptsShown | None = None
 
@@ -354,7 +201,7 @@ class Drafted(Payload, frozen=True, tag="drafted"):
 
     token: Bytes16
     psbt: bytes
-    payment: PaymentShown | None
+    payment: PaymentInfo | None
     paid_s: Seconds
     deadline_s: Seconds
     notices: Annotated[tuple[ShortText, ...], Meta(max_length=32)]
@@ -394,7 +241,7 @@ class PriceShown(Payload, frozen=True, tag="price"):
 class Accepted(Payload, frozen=True, tag="accepted"):
     """The service has stored the instruction, and will complete it without the device."""
 
-    payment: PaymentShown
+    payment: PaymentInfo
     was_broadcast: bool = False
 
 
@@ -433,19 +280,14 @@ class Failed(Payload, frozen=True, tag="failed"):
     kind: ShortText
     code: Code
     text: LongText
-    payment: PaymentShown | None = None
+    payment: PaymentInfo | None = None
 
 
 class Standing(Payload, frozen=True, tag="standing"):
-    """How far an instruction has come. The fields after `unsent` describe its transaction as `assent pay` does.
+    """How far an instruction has come.
 
     `unsent` is the error that a command ends with if it stops waiting now, or None once the network has it.
     """
 
-    payment: PaymentShown
+    result: PaymentResult
     unsent: Failed | None
-    state: Code
-    txid: HexText
-    sent_sats: Sats
-    fee_sats: Sats
-    verdicts: VerdictsShown

@@ -7,7 +7,6 @@ import { chosenDays, expiry, expiryChoice } from "../views/expiry.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
 import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
 import { claim, coinRows, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
-import { stageOfPayment } from "../views/stages.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
 import { table } from "./table.mjs";
 
@@ -57,7 +56,7 @@ function repeated(app, { earlier, order }) {
     lead: t("desk.batch.repeat.lead"),
     back: app.back,
     body: [card(amount(earlier.sent_sats), facts([
-      [t("desk.nav.payees"), grouped(earlier.outputs.length)], [t("repeat.started"), moment(earlier.created_ms)], [t("repeat.status"), t(`stage.${stageOfPayment(earlier)}.short`)],
+      [t("desk.nav.payees"), grouped(earlier.outputs.length)], [t("repeat.started"), moment(earlier.created_ms)], [t("repeat.status"), t(`stage.${earlier.stage}.short`)],
     ]))],
     acts: [
       button(t("repeat.show"), () => app.go("payment", { wallet: order.wallet, id: earlier.id }, { replace: true })),

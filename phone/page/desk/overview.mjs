@@ -76,7 +76,7 @@ function picture({ points, fault }) {
 function age(app, held) {
   const isOld = held.fault || held.trouble || (app.connection === "down" && app.state.role === "person");
   if (!isOld) return t("desk.balance.age", { ago: ago(held.at_ms) });
-  return t("desk.balance.old", { time: moment(held.trouble && held.synced_s ? held.synced_s * 1000 : held.at_ms) });
+  return t("desk.balance.old", { time: moment(held.trouble && held.synced_time ? held.synced_time * 1000 : held.at_ms) });
 }
 
 function balanceCard(app, held, known, rate) {

@@ -6,8 +6,8 @@ import { ago, day, firstDevice, quoted } from "../words.mjs";
 
 // Return the cached balance and history at once, and refresh them in the background: often while a payment `isMoving`.
 export async function holdings(app, wallet, everyMs) {
-  const held = { payments: [], history: [], ...(await app.phone.act("holdings", { wallet, fresh: false })) };
-  const isMoving = held.payments.some((one) => one.status === "awaiting_approval") || held.history.some((one) => one.state === "signed");
+  const held = { payments: [], earlier: [], history: [], ...(await app.phone.act("holdings", { wallet, fresh: false })) };
+  const isMoving = held.payments.some((one) => one.status === "awaiting_approval") || held.history.some((one) => one.unsent);
   const fetch = () => app.phone.act("holdings", { wallet, fresh: true });
   return { ...held, isMoving, fault: app.chores.every(isMoving ? Math.min(everyMs, 4_000) : everyMs, `holdings ${wallet}`, fetch) };
 }
@@ -18,8 +18,8 @@ export const isKnown = (held) => Boolean(held.at_ms) && !(held.trouble && !held.
 // unconfirmed; both count, or a small payment would seem to empty the wallet. Unconfirmed deposits can still vanish.
 export function sums(held) {
   const { available_sats: available, reserved_sats: reserved = 0, frozen_sats: frozen = 0, unconfirmed_sats: unconfirmed = 0 } = held;
-  const deposits = held.history.filter((one) => one.sats > 0 && one.state === "waiting").reduce((sum, one) => sum + one.sats, 0);
-  const mayLackDeposits = held.left_out > 0 && held.history.at(-1)?.state !== "confirmed";
+  const deposits = held.history.filter((one) => one.stage === "incoming").reduce((sum, one) => sum + one.sats, 0);
+  const mayLackDeposits = held.left_out > 0 && !held.history.at(-1)?.height;
   const incoming = mayLackDeposits ? unconfirmed : Math.min(unconfirmed, deposits), total = available + reserved + frozen + unconfirmed - incoming;
   const forChannels = held.channel_reserve_sats ?? 0;
   const parts = [

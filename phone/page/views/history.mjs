@@ -5,19 +5,21 @@ import { t } from "../text.mjs";
 import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { proofTitle } from "./proof-text.mjs";
-import { stageOf, stageOfEntry, stageOfRequest, toneOf } from "./stages.mjs";
+import { stagesOf, toneOf } from "./stages.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
 
 const ICONS = { in: "in", out: "out", moved: "check", open: "clock", stopped: "cross" };
-const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee" };
+const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee", moving: "history.fee" };
 const SIGNS = { in: "+", out: "−" };
 
 // A batch is named by its number of payees, since its first payee gets only a part of the sum.
 const titleOf = (count, name, note) => (count > 1 ? [t("spend.batch", { count }), note].filter(Boolean).join(" · ") : name || note);
 
+const titleOfPayment = ({ outputs, note }) => titleOf(outputs.length, outputs[0]?.name, note);
+
 function ofRequest(one) {
   const title = one.proof ? proofTitle(one.proof) : titleOf(one.payments?.length, one.payments?.[0]?.unverified_name, one.requester_says?.note);
-  return { stage: stageOfRequest(one), sats: one.sent_sats, title, isProof: Boolean(one.proof), args: { request: one.id } };
+  return { request: one, sats: one.sent_sats, title, isProof: Boolean(one.proof), args: { request: one.id } };
 }
 
 // The first device does not say "refused here" or "waiting for you", so a waiting payment is looked up on this device.
@@ -25,22 +27,31 @@ function ofRequest(one) {
 async function ofPayment(app, payment, asked) {
   const id = payment.request_id, isAsked = asked.has(id);
   const [request] = asked.leftOut.includes(id) || !id ? [] : (await app.ask({ do: "find", prefix: id })).found;
-  const stage = stageOf({ request, payment, isAsked });
-  return { stage, sats: payment.sent_sats, title: titleOf(payment.outputs.length, payment.outputs[0]?.name, payment.note), atMs: payment.created_ms, args: { id: payment.id } };
+  const stage = isAsked ? "asked" : payment.stage;
+  return { stage, request, report: payment, isAsked, sats: payment.sent_sats, title: titleOfPayment(payment), atMs: payment.created_ms, args: { id: payment.id } };
 }
 
-const ofEntry = (one, alarms) => ({
-  stage: stageOfEntry(one), sats: Math.abs(one.sats), title: one.label, atMs: one.at_s * 1000, args: { id: one.payment_id, txid: one.txid },
-  isOverruled: alarms.some((alarm) => alarm.txid === one.txid),
-});
+// A cancellation is listed as the payment that it cancels.
+function ofEntry(one, held, alarms) {
+  const payment = held.earlier.find(({ id }) => id === one.payment), isCancellation = payment && ["cancelling", "cancelled"].includes(one.stage);
+  const title = one.channel_kind ? [t(`desk.kind.${one.channel_kind}`), one.label].filter(Boolean).join(": ") : one.label || (payment ? titleOfPayment(payment) : titleOf(one.payees, "", one.note));
+  return {
+    stage: one.stage, sats: isCancellation ? payment.sent_sats : Math.abs(one.sats), title, atMs: one.time * 1000, args: { id: one.payment, txid: one.txid },
+    isOverruled: alarms.some((alarm) => alarm.txid === one.txid),
+  };
+}
 
 // Merge the first device's lists with the `requests` that only this device knows. What is still open comes first.
 export async function activity(app, held, requests = []) {
   const [{ alarms }, asked] = await Promise.all([app.phone.act("alarms"), waiting(app, "pending")]);
   const payments = await Promise.all(held.payments.map((one) => ofPayment(app, one, asked)));
-  const listed = new Set([...held.payments.flatMap((one) => [one.request_id, one.txid]), ...held.history.map((one) => one.txid)]);
+  const inHistory = held.earlier.filter(({ id }) => held.history.some((one) => one.payment === id));
+  const replacements = inHistory.flatMap((one) => one.attempts.map((attempt) => attempt.txid));
+  const listed = new Set([...held.payments.flatMap((one) => [one.request_id, one.txid]), ...held.history.map((one) => one.txid), ...replacements]);
   const unlisted = requests.filter((one) => !listed.has(one.id) && !(one.txid && listed.has(one.txid)));
-  const all = [...unlisted.map(ofRequest), ...payments, ...held.history.map((one) => ofEntry(one, alarms))];
+  const all = [...unlisted.map(ofRequest), ...payments, ...held.history.map((one) => ofEntry(one, held, alarms))];
+  const own = all.filter((one) => one.request);
+  (await stagesOf(app, own)).forEach((stage, at) => { own[at].stage = stage; });
   const isOpen = (one) => toneOf(one.stage) === "open";
   return all.sort((one, other) => isOpen(other) - isOpen(one) || (other.atMs ?? Date.now()) - (one.atMs ?? Date.now()));
 }

@@ -10,7 +10,7 @@ import { withAnyRate } from "./own-rate.mjs";
 import { numberCard } from "./payment.mjs";
 import { quoteView, typedAmount, unitChoice } from "./send.mjs";
 import { claim, payeeProof, payeeTexts } from "./spend.mjs";
-import { stageOfChannelPayment, toneOf } from "./stages.mjs";
+import { toneOf } from "./stages.mjs";
 
 const NEW_MS = 600_000;
 
@@ -96,7 +96,7 @@ export function noChannel(app, { why, order, hasAddress }) {
 export function channelPayment(app, { wallet, holder, id }) {
   const [one, fault] = followed(app, `channel-payment ${id}`, "channel-payment", { wallet, holder, payment: id }, (last) => last.preimage && last.fee_msat !== null);
   if (!one) return loading(app, fault);
-  const stage = stageOfChannelPayment(one), tone = toneOf(stage), first = firstDevice(), reason = !one.preimage && withoutCommands(one.explanation);
+  const { stage } = one, tone = toneOf(stage), first = firstDevice(), reason = !one.preimage && withoutCommands(one.explanation);
   return {
     title: t(`stage.${stage}.title`),
     lead: t(`stage.${stage}.lead`, { first }),

@@ -5,7 +5,7 @@ import { address, button, el, facts, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, short, visible } from "../words.mjs";
 import { claim, payeeProof } from "./spend.mjs";
-import { stageOfChannelPayment, toneOf } from "./stages.mjs";
+import { toneOf } from "./stages.mjs";
 
 const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
 const SIGNS = { in: "+", out: "−" };
@@ -62,8 +62,8 @@ function item({ tone, title, msat, status, atMs, source, open }) {
 
 export function lightningActivity(app, { wallet, holder, payments, invoices }) {
   const paid = payments.map((one) => ({
-    tone: toneOf(stageOfChannelPayment(one)), title: one.note || one.words || t("lightning.payment"), msat: one.amount_msat, atMs: one.created_ms, source: sourceOf(one),
-    status: t(`stage.${stageOfChannelPayment(one)}.short`), open: () => app.go("channel-payment", { wallet, holder, id: one.id }),
+    tone: toneOf(one.stage), title: one.note || one.words || t("lightning.payment"), msat: one.amount_msat, atMs: one.created_ms, source: sourceOf(one),
+    status: t(`stage.${one.stage}.short`), open: () => app.go("channel-payment", { wallet, holder, id: one.id }),
   }));
   const asked = invoices.map((one) => ({
     tone: INVOICE_TONES[statusOfInvoice(one)], title: one.words || t("lightning.invoice"), msat: one.received_msat || one.amount_msat, atMs: one.paid_ms ?? one.made_ms,

@@ -1,7 +1,7 @@
 // Collects what is known of one payment: this device's signing request, and the first device's payment and history entry.
 import { asker } from "../words.mjs";
 import { holdings } from "./balance.mjs";
-import { isByChannel, stageOf } from "./stages.mjs";
+import { stagesOf } from "./stages.mjs";
 import { answersIn, answersTo } from "./timeline.mjs";
 import { pendingWith } from "./waiting.mjs";
 
@@ -28,7 +28,13 @@ async function requestOf(app, id) {
 
 function idIn(held, request, txid) {
   const isIt = (one) => (request && one.request_id === request.id) || (txid && one.attempts.some((attempt) => attempt.txid === txid));
-  return held.payments.find(isIt)?.id || held.history.find((one) => txid && one.txid === txid)?.payment_id;
+  return [...held.payments, ...held.earlier].find(isIt)?.id || held.history.find((one) => txid && one.txid === txid)?.payment;
+}
+
+// A payment is fetched by itself, with more details, and also with the history, which is stored.
+function newest(id, held) {
+  const fetched = payments.get(id), listed = [...held.payments, ...held.earlier].find((one) => one.id === id);
+  return listed && (!fetched || (held.at_ms > fetched.at_ms && listed.stage !== fetched.stage)) ? listed : fetched;
 }
 
 // `id` names a payment, `request` a signing request and `txid` a transaction. Any one of them finds the others.
@@ -41,11 +47,11 @@ async function sources(app, args) {
   const fetch = async () => {
     const found = await app.phone.act("payment", { wallet, payment: id });
     const hasMoved = found.status !== payments.get(id)?.status;
-    payments.set(id, found);
+    payments.set(id, { ...found, at_ms: Date.now() });
     if (hasMoved) app.chores.reset(); // the balance and the history have changed too
   };
   const fault = id ? app.chores.every(2_000, `payment ${id}`, fetch) : held.fault;
-  const payment = payments.get(id) ?? held.payments.find((one) => one.id === id);
+  const payment = newest(id, held);
   request = (payment?.request_id && (await requestOf(app, payment.request_id))) || request || [...requests.values()].findLast((one) => id && one.paymentId === id);
   if (request && id) remember({ id: request.id, paymentId: id });
   return { wallet, id, request, payment, fault, entry: held.history.find((one) => one.txid === (payment?.txid ?? txid)) };
@@ -63,45 +69,42 @@ function contents({ request, payment, entry }) {
   }
   if (!entry) return { paid: [] };
   const feeSats = entry.sats < 0 ? entry.fee_sats ?? 0 : 0;
-  return { sats: Math.abs(entry.sats) - feeSats, feeSats, paid: [], note: entry.label };
+  return { sats: Math.abs(entry.sats) - feeSats, feeSats, paid: [], note: entry.note };
 }
 
 function invoiceOf(app, { wallet, id, payment }) {
   const fetch = async () => invoices.set(id, await app.phone.act("channel-payment", { wallet, holder: wallet, payment: id }));
-  if (app.state.desk && isByChannel(payment)) app.chores.every(60_000, `invoice ${id} ${payment.status} ${payment.final}`, fetch);
+  if (app.state.desk && payment?.channel) app.chores.every(60_000, `invoice ${id} ${payment.status} ${payment.final}`, fetch);
   return invoices.get(id);
 }
 
-// The history and the payment are fetched apart, so the history may be first to show the confirmation.
-function caughtUp({ payment, entry }) {
-  const isConfirmed = entry?.state === "confirmed" && ["awaiting_approval", "signed", "broadcast"].includes(payment?.status);
-  return isConfirmed ? { ...payment, status: "confirmed", request_id: null, can_cancel: false, can_bump: false } : payment;
-}
-
 export async function paymentFacts(app, args) {
-  const found = await sources(app, args), { request, entry } = found, payment = caughtUp(found);
+  const found = await sources(app, args), { request, payment, entry } = found, report = payment ?? entry;
   const isAsked = Boolean(request && (await pendingWith(app, request.id)));
   const isLive = ["open", "may-be-signed"].includes(request?.state), paying = payment?.attempts.filter((one) => one.role !== "cancel") ?? [];
   const reported = payment?.approvals.length > 0 && answersIn(payment);
   // A report from before the signature lacks the last approval, which may be the one that the rules demand.
-  const isBehind = request?.state === "final" && found.payment?.status === "awaiting_approval" && found.payment.request_id === request.id;
+  const isBehind = request?.state === "final" && payment?.status === "awaiting_approval" && payment.request_id === request.id;
+  const [stage = report?.stage, ownStage] = await stagesOf(app, request ? [{ report, request, isAsked }, { request, isAsked }] : []);
+  // The answers to a higher fee or a cancellation that is no longer asked for are not the payment's.
+  const isSigned = paying.some((one) => one.signed), isSettled = !isLive || payment?.reason === "refused" || (isSigned && !payment.request_id);
   return {
     ...found,
     ...contents(found),
-    payment,
     isAsked,
-    isByChannel: Boolean(request?.channel_payment || request?.payment_progress || request?.state === "booked") || isByChannel(payment),
+    isByChannel: Boolean(request?.channel_payment || request?.payment_progress || request?.state === "booked" || payment?.channel),
     invoice: invoiceOf(app, found),
     isLive,
-    stage: stageOf({ ...found, payment, isAsked }),
-    answers: isBehind ? undefined : ((!isLive || payment?.reason === "refused") && reported) || (request && (await answersTo(app, request))) || reported,
+    stage,
+    ownStage,
+    answers: isBehind ? undefined : (isSettled && reported) || (request && (await answersTo(app, request))) || reported,
     asker: payment?.device || (request && asker(request.client)),
     createdMs: payment?.created_ms,
     deadlineMs: payment?.deadline_ms ?? request?.expires_at_ms,
-    isSigned: paying.some((one) => one.signed),
+    isSigned,
     isSent: paying.some((one) => one.broadcast),
     confirmations: payment?.confirmations ?? 0,
-    confirmedMs: entry?.state === "confirmed" && entry.at_s * 1000,
+    confirmedMs: entry?.height > 0 && (!payment || payment.confirmations > 0) && entry.time * 1000,
     txid: payment?.txid || entry?.txid,
   };
 }

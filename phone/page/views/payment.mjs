@@ -12,24 +12,21 @@ import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } fr
 import { cancelRefused, refuse } from "./refusing.mjs";
 import { speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims, payeeTexts, requestProof } from "./spend.mjs";
-import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
+import { hasStopped, isRefusedByOwner, isRefusedHere, toneOf } from "./stages.mjs";
 import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
+const ALERTS = { disputed: "bad", "still-payable": "warn", held: "warn", "refused-here": "warn", "rules-refuse": "warn", "swap-refund-due": "warn" };
 
-const isOthersTurn = (one) => ["waiting", "approved"].includes(one.stage);
+const isOthersTurn = (one) => ["waiting", "approved", "replacing"].includes(one.stage);
 const maySignWithout = (one) => ["refused-here", "rules-refuse"].includes(one.stage);
 
 // That a request has stopped is only the word of others, who can refuse now and sign later.
-const offersFreeze = (one) => maySignWithout(one) || (toneOf(one.stage) === "stopped" && one.request && isRefusedByOwner(one.request));
+const offersFreeze = (one) => maySignWithout(one) || (hasStopped(one.stage) && one.request && isRefusedByOwner(one.request));
 
-// The first device says that nobody was paid, although a signature of the payment exists.
-const isDisputed = ({ stage, request }) => ["withdrawn", "refused", "expired", "rejected", "failed"].includes(stage) &&
-  ["final", "may-be-signed"].includes(request?.state) && request.payments?.length !== 0;
-
-const isReported = ({ stage, request, isAsked }) => !request || request.payment_progress || stage !== stageOfRequest(request, isAsked);
+const isReported = ({ stage, ownStage, request }) => !request || request.payment_progress || stage !== ownStage;
 
 // A payment through channels often needs every member.
 const needsAll = ({ isByChannel, answers }, missing) => isByChannel && answers.approved.length + missing.length <= answers.nodes_needed;
@@ -92,11 +89,19 @@ function nextStep(app, one) {
 }
 
 // A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
-function mayStillConfirm({ stage, payment, request, isLive, isByChannel }) {
-  if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded", "ln-failed"].includes(stage)) return false;
-  if ((isByChannel && stage === "perhaps-paid") || payment.condition === "ruled_out") return false;
-  const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
-  return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
+function mayStillConfirm({ stage, payment, request, isLive, isSigned }) {
+  const isOpenHere = isLive && ["withdrawn", "failed"].includes(payment?.status) && !payment.channel;
+  if (toneOf(stage) !== "stopped" || !(payment?.can_be_mined || isOpenHere)) return false;
+  return t(request?.state === "final" || isSigned ? "payment.was-signed" : "payment.not-final");
+}
+
+// Refusing a higher fee or a cancellation leaves the signed payment as it is.
+function refusedChange({ payment, request, isSigned }) {
+  const change = isSigned && payment.attempts.at(-1);
+  if (!change || change.signed) return false;
+  const isMine = request?.txid === change.txid && isRefusedByOwner(request);
+  const who = isMine ? t("payment.change-refused.you") : change.refused_by.length > 0 && names(change.refused_by.map(quoted));
+  return who && notice("info", t(`payment.change-refused.${change.role === "cancel" ? "cancel" : "bump"}`, { who }));
 }
 
 // A refusal or a cancellation stops a payment only at the devices that have it.
@@ -126,6 +131,7 @@ function summary(one, value) {
     one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
+    !one.payment && claim("spend.label", one.entry?.label),
     payeeTexts(one.payment?.payee_texts, one.invoice?.words),
     one.isByChannel && one.request && [invoiceClaims(one.request), requestProof(one.request), one.request.channel_payment && tone !== "stopped" && facts(feeRows(one.request))],
     !one.request?.channel_payment && one.invoice && invoiceLines(one.invoice, tone),
@@ -199,24 +205,24 @@ export async function payment(app, args, isOld) {
   if (one.request?.proof) return void (isOld() || (await app.go("proof", { id: one.request.id }, { replace: true })));
   if (!stage) return unknown(app, one);
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
-  const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped", alarm = await alarmOf(app, one);
+  const awaitsChange = one.payment?.request_id && one.isSigned && !hasStopped(stage), alarm = await alarmOf(app, one);
   const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : wantsIntent(one) ? "intent.refused" : stageLead(one);
   const lead = [t(leadKey, { first: firstDevice(), refusers: names((one.answers?.refused ?? []).map(quoted)) }), ...nextStep(app, one)].filter(Boolean).join(" ");
-  const dispute = isDisputed(one) && notice("bad", t("payment.disputed.lead", { first: firstDevice() }));
-  const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = !dispute && mayStillConfirm(one);
+  const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = mayStillConfirm(one);
   return {
-    title: t(dispute ? "payment.disputed" : `stage.${stage}.title`),
+    title: t(`stage.${stage}.title`),
     back: app.back,
     body: [
       alarm,
       app.isCutOff && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
-      dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
+      ALERTS[stage] ? notice(ALERTS[stage], lead) : el("p", { class: "lead" }, lead),
+      refusedChange(one),
       confirmations(one),
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
       (awaitsAbsent(one) || mustBeCarried(one)) && carrying(app, one),
       offersFreeze(one) && freezeButton(app, one),
       awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
-      one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),
+      one.fault && (one.payment || one.entry) && notice("warn", t(one.payment ? "history.old" : "payment.partial", { first: firstDevice() }), " ", one.fault),
       one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
       summary(one, one.sats > 0 && fiat(one.sats, await price(app))),
       timeline(awaitsChange ? { ...one, answers: undefined } : one),

@@ -7,7 +7,7 @@ import { carry } from "./carry.mjs";
 import { provenAddresses, wholeText } from "./proof-text.mjs";
 import { isRefusedElsewhere } from "./refusing.mjs";
 import { claim, warnings } from "./spend.mjs";
-import { stageOfRequest } from "./stages.mjs";
+import { stagesOf } from "./stages.mjs";
 import { needsDevices, stillLines } from "./still.mjs";
 import { answerLines, answersTo, nextEnd } from "./timeline.mjs";
 import { pendingWith } from "./waiting.mjs";
@@ -119,7 +119,8 @@ export async function proof(app, { id }) {
   const [[found], asked] = await Promise.all([app.ask({ do: "find", prefix: id }).then((reply) => reply.found), pendingWith(app, id)]);
   const one = found && { ...shown.get(id), ...found };
   if (one) shown.set(id, one);
-  const stage = one ? (STAGES[stageOfRequest(one, Boolean(asked))] ?? "waiting") : "ended", answers = found && (await answersTo(app, found));
+  const [own = "ended"] = await stagesOf(app, one ? [{ request: one, isAsked: Boolean(asked) }] : []);
+  const stage = STAGES[own] ?? "waiting", answers = found && (await answersTo(app, found));
   const isOpen = ["approved", "waiting"].includes(stage), signAgain = async () => { await app.proven({ do: "lend" }); await app.again(); };
   return {
     title: t(`text-proof.is.${stage}`),

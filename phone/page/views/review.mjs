@@ -11,7 +11,7 @@ import { forgetPayment } from "./payment-facts.mjs";
 import { lacksIntent, whyRefused } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, coinRows, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
-import { awaitsChain, stageOfPayment } from "./stages.mjs";
+import { awaitsChain } from "./stages.mjs";
 import { budgetLine } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 import { nextEnd } from "./timeline.mjs";
@@ -78,7 +78,7 @@ export const redraft = async (app, order) =>
 // An equal payment is on the network, so the owner must say that a second one is wanted.
 function repeated(app, { earlier, order }) {
   const payments = earlier.outputs.map((one) => ({ to: one.address ?? "", amount_sats: one.sats, unverified_name: one.name }));
-  const status = t(`stage.${stageOfPayment(earlier)}.short`);
+  const status = t(`stage.${earlier.stage}.short`);
   return {
     title: t("repeat.title"),
     lead: t("repeat.lead"),

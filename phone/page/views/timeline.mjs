@@ -3,7 +3,7 @@ import { el, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { length, moment, names, until } from "../words.mjs";
 import { followsRefusal } from "./reasons.mjs";
-import { awaitsChain, isStarting, toneOf } from "./stages.mjs";
+import { awaitsChain, hasStopped, isStarting, toneOf } from "./stages.mjs";
 import { deviceLines, peopleActs, peopleLines, stillOf, toldBy } from "./still.mjs";
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
@@ -85,7 +85,7 @@ function approvalSteps({ answers, deadlineMs }, state) {
 // How many of the steps approved, signed, sent and confirmed are done.
 function reached({ stage, isSigned, isSent, confirmations, confirmedMs }) {
   if (confirmations > 0 || confirmedMs || stage === "confirmed") return 4;
-  if (isSent || (toneOf(stage) === "out" && stage !== "signed")) return 3;
+  if (isSent || stage === "moving" || (toneOf(stage) === "out" && stage !== "signed")) return 3;
   return isSigned || stage === "signed" ? 2 : 0;
 }
 
@@ -99,7 +99,7 @@ function ofDeposit(one) {
 }
 
 function ofChannelPayment(one) {
-  const isSent = ["ln-sending", "ln-paid"].includes(one.stage), isStopped = toneOf(one.stage) === "stopped" || one.stage === "ended";
+  const isSent = ["ln-sending", "ln-paid"].includes(one.stage), isStopped = hasStopped(one.stage);
   return list(
     step("done", t("timeline.requested"), [one.asker && t("timeline.asked-by", { name: one.asker }), one.createdMs && moment(one.createdMs)]),
     !isStopped && approvalSteps(one, isSent ? "done" : "now"),
@@ -110,7 +110,7 @@ function ofChannelPayment(one) {
 export function timeline(one) {
   if (one.isByChannel) return ofChannelPayment(one);
   if (["incoming", "received", "moved", "reverted"].includes(one.stage)) return ofDeposit(one);
-  const done = reached(one), isStopped = toneOf(one.stage) === "stopped" || ["cancelling", "ended", "swap-refund-due"].includes(one.stage);
+  const done = reached(one), isStopped = hasStopped(one.stage) || ["cancelling", "swap-refund-due"].includes(one.stage);
   const state = (at) => (at < done ? "done" : at > done || one.stage === "queued" ? "later" : isStopped ? "missed" : "now");
   const asked = [one.asker && t("timeline.asked-by", { name: one.asker }), one.createdMs && moment(one.createdMs)];
   const rest = [["signed"], ["sent"], ["confirmed", confirmation(one)]]

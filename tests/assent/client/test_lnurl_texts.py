@@ -6,7 +6,7 @@ import json
 import pytest
 
 from assent._client.lightning.lnurl_texts import read_texts
-from assent._client.payment_state.payee_texts import PayeeTexts
+from cluster.protocol.requests.payment_results import PayeeTexts
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from assent._client.payments.order import Order
 from assent._client.payments.results.results import PaymentResult
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.paying import RelayedCommand, already_started
-from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, one_line
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import Swaps
 from cluster.protocol.inputs.sources import Source
@@ -66,13 +66,13 @@ def pay_by_channels(
     if (minutes := int(time.time() - invoice.made_s) // 60) >= _NEW_MINUTES:
         command.progress(InvoiceIsOld(minutes))
     words = invoice.words or found.description
-    terms = one_line(found.holder), invoice.payee_name, words, invoice.amount_msat, found.fee_msat
+    terms = found.holder, invoice.payee_name, words, invoice.amount_msat, found.fee_msat
     if dry_run:
         return ChannelQuote(*terms, found.max_fee_msat, 0, source.name)
     command.progress(ChannelPaymentPlanned(*terms, found.max_fee_msat))
     with _at_holder(command, found.holder) as own:
         own.store_awaited(invoice, is_awaited=is_again)
-        payment = command.confirm(found.confirmed(asked, bill.note), payloads.ChannelPaymentShown)
+        payment = command.confirm(found.confirmed(asked, bill.note), payloads.ChannelPaymentShown).payment
         result = command.follow(payment.id, invoice)
         own.store_awaited(invoice, is_awaited=False)
     return result

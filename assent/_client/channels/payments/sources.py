@@ -19,7 +19,7 @@ from assent._client.channels.payments.orders import with_invoice
 from assent._client.datadir.held_programs import forgotten_source, hold_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import InvoiceStage
-from assent._client.payment_state.payee_texts import PayeeTexts, texts_of
+from assent._client.payment_state.payee_texts import texts_of
 from assent._client.payment_state.sources import SourceBill, paying_source, source_name
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.commands.command import PaymentCommand
@@ -35,6 +35,7 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Misbehaviour, NoQuorum, PeerError, Refused, UsageError
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.payment_results import PayeeTexts
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, read_invoice

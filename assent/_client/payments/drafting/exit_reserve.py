@@ -14,8 +14,8 @@ from assent._client.payment_state.channel_accounts import (
 from assent._client.payment_state.model import FINAL_DEPTH
 from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.database import Utxo
-from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.records.payment_terms import OnChain
 from lightning.values import MAX_HTLCS
 from policy.judging.exit_coins import FEE_COINS, exit_rate, exits_cost_sats, missing_coin_sats
 from taproot import Coin, OutPoint

@@ -23,7 +23,7 @@ from assent.events import Event, Level
 from chain.source import ChainTx
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ChainError, ClusterError, Waiting
-from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payment_terms import OnChain
 from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 from taproot import OutPoint
 

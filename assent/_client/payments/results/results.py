@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
-
-from msgspec import Struct
-
 from assent._client.payment_state.by_channel import UNDECIDED, ByChannel
 from assent._client.payment_state.duplicates import equal_elsewhere, reported_stop
 from assent._client.payment_state.invoices import channel_stage, preimage_of
@@ -13,11 +9,10 @@ from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
-from assent._client.payment_state.payee_texts import PayeeTexts, texts_of
+from assent._client.payment_state.payee_texts import texts_of
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.sources import source_name
 from assent._client.payments.repeats.repeats import retry_of
-from assent._client.payments.results.output_info import OutputInfo
 from assent._client.payments.wording import (
     IN_DOUBT,
     NEEDS_INTENT,
@@ -33,22 +28,28 @@ from assent._client.payments.wording import (
     node_text,
     shown_txid,
 )
-from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
+from assent._client.signing.verdicts import awaited_condition, awaited_text
 from assent._client.syncing.state import SyncedWallet
-from cluster.io.walletdb.states import OnChain
-from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.records.payment_terms import OnChain, Outcome
+from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.requests.payment_results import (
+    AttemptInfo,
+    ChannelPayment,
+    InvoiceProgress,
+    OutputInfo,
+    PayeeTexts,
+    PaymentInfo,
+    PaymentResult,
+)
 from cluster.protocol.requests.subject import request_number
 from taproot import script_to_address
 
 __all__ = [
-    "AttemptInfo",
-    "ChannelPayment",
-    "InvoiceProgress",
     "Outcome",
-    "OutputInfo",
     "PaymentInfo",
     "PaymentResult",
+    "approved_attempt",
     "known_outcome",
     "outcome_of",
     "payment_info",
@@ -57,134 +58,7 @@ __all__ = [
 ]
 
 
-class Outcome(StrEnum):
-    """What a call did about a payment. The values appear in output that scripts parse."""
-
-    PAID = "paid"
-    ALREADY_PAID = "already_paid"
-    PENDING = "pending"
-    NOT_PAID = "not_paid"
-
-
-class AttemptInfo(Struct, frozen=True):
-    """One transaction of a payment. `stopped` says why it was given up, and `broadcast` needs current evidence.
-
-    `rate_kvb` is the fee rate that it was drafted for, and `paid_rate_kvb` the one that it pays, if that is known.
-    """
-
-    txid: str
-    role: Role
-    leaf: str
-    fee_sats: int
-    rate_kvb: int
-    signed: bool
-    broadcast: bool
-    confirmations: int
-    stopped: StopReason | None
-    paid_rate_kvb: int | None = None
-
-
-class InvoiceProgress(Struct, frozen=True):
-    """How far the payment of an invoice has come. `swap` is the swap's id, and `preimage` is the receipt."""
-
-    stage: InvoiceStage
-    payment_hash: str
-    swap: str | None
-    refund_height: int | None
-    preimage: str | None
-
-
-class ChannelPayment(Struct, frozen=True):
-    """A payment through Lightning channels. `description` is the payee's unverified text.
-
-    `fee_msat` is None until the members have certified what was sent, which is just after the preimage is known.
-    """
-
-    invoice: str
-    payee: str
-    description: str
-    amount_msat: int
-    max_fee_msat: int
-    fee_msat: int | None
-
-
-class PaymentInfo(Struct, frozen=True):
-    """A payment and its status.
-
-    Attributes:
-        reason: why the payment was stopped, or None. `explanation` says the same in words, or who must act.
-        final: the result can no longer change. A stopped payment that is not final can still be mined.
-        txid: the transaction that paid, or else the one most likely to.
-        label: set by `assent label` at any time. Unlike `note`, it is not sent to the approvers.
-        approvals: the nodes' latest verdicts on the newest attempt, then the approvers' replies.
-        request_id: the open signing request, if any. `number` is what its approvers may have to type.
-        replaces: the id of the stopped payment that this one retries, if any.
-        invoice: set for a Lightning invoice, whose `status` describes only the lockup until it is refunded.
-        batch: the id of the batch that pays this payment together with others, if any.
-        members: how many payments this one pays as a batch, or 0.
-        retried_by: the id of the later payment that retries this one, and may have paid its payees.
-        channel: set for an invoice that is paid through channels. It has no transaction, and is `broadcast` while
-            its HTLCs are on their way and `confirmed` once `invoice` has the preimage.
-        front_end: `dashboard` or `python` if `origin` is `terminal` and that asked; otherwise empty.
-        source: the Lightning address, the host of the LNURL or the `offer:ID` that was asked for the invoice.
-        perhaps_paid: the nodes refused it because its invoice may have been paid elsewhere, as by another client.
-            Or an equal transaction from elsewhere was mined in its place.
-        equal_elsewhere: for an open payment with a key, the txid of an equal one that this client did not start.
-        condition: what `status` leaves open. It is `held` if this client may have paid it already, `not_kept` until
-            the state store has it, and `ruled_out` if only a reorganisation lets the stopped payment be mined.
-            An open request may have `only_delay` left, or `no_quorum`.
-        payee_texts: what the server of a Lightning address or an LNURL sent with the invoice, if anything.
-    """
-
-    id: str
-    key: str | None
-    kind: PaymentKind
-    status: Status
-    reason: StopReason | None
-    explanation: str
-    final: bool
-    confirmations: int
-    txid: str | None
-    summary: str
-    outputs: tuple[OutputInfo, ...]
-    note: str
-    origin: Origin
-    device: str
-    created_ms: int
-    deadline_ms: int
-    replaces: str | None
-    attempts: tuple[AttemptInfo, ...]
-    approvals: tuple[NodeVerdict, ...]
-    request_id: str | None
-    number: str | None
-    label: str = ""
-    invoice: InvoiceProgress | None = None
-    batch: str | None = None
-    members: int = 0
-    retried_by: str | None = None
-    channel: ChannelPayment | None = None
-    front_end: str = ""
-    source: str | None = None
-    perhaps_paid: bool = False
-    equal_elsewhere: str | None = None
-    condition: PaymentCondition | None = None
-    payee_texts: PayeeTexts | None = None
-
-
-class PaymentResult(Struct, frozen=True):
-    """The result of paying, bumping or cancelling. The fields up to `verdicts` describe the command's own transaction.
-
-    `verdicts` is empty if an earlier run had already obtained the signature.
-    """
-
-    wallet: str
-    state: OnChain
-    txid: str
-    sent_sats: int
-    fee_sats: int
-    verdicts: tuple[NodeVerdict, ...]
-    payment: PaymentInfo
-    outcome: Outcome
+_SENT = (Status.SIGNED, Status.BROADCAST, Status.CONFIRMED)
 
 
 def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
@@ -217,7 +91,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     stage = state.stage(payment)
     reason = None if stop is None else stop.reason
     carrier = state.carrier(payment)
-    newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)
+    unsigned, approved = state.to_request(carrier), approved_attempt(state, payment)
     request = None if unsigned is None else unsigned.request
     rival = None if stop is None else state.equal_rival(payment)
     retry = None if payment.stop is None or payment.members else _retry(ledger, payment)
@@ -246,7 +120,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         deadline_ms=max((attempt.deadline_ms for attempt in payment.paying), default=payment.deadline_ms),
         replaces=record.replaces.hex() or None,
         attempts=tuple(_attempt_info(state, payment, attempt) for attempt in payment.attempts),
-        approvals=() if newest is None else newest.verdicts,
+        approvals=() if approved is None else approved.verdicts,
         request_id=None if request is None else request.id.hex(),
         number=None if request is None else request_number(request.id),
         invoice=None if stage is None else _invoice_progress(payment, stage),
@@ -255,6 +129,23 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
         payee_texts=_shown_texts(ledger, payment, stage),
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
+        stays_in_wallet=status in _SENT and _stays_in_wallet(ledger, state.attempt(txid)),
+    )
+
+
+def approved_attempt(state: PaymentState, payment: Payment) -> Attempt | None:
+    """Return the attempt whose verdicts are the payment's. A replacement that was never signed approves nothing."""
+    carrier = state.carrier(payment)
+    if (unsigned := state.to_request(carrier)) is not None:
+        return unsigned
+    paying = (state.attempt(state.paying_txid(carrier)), *reversed(carrier.paying))
+    signed = (a for a in paying if a is not None and (a.raw or state.graph.confirmations(a.txid)))
+    return next(signed, None) or next(reversed(carrier.attempts), None)
+
+
+def _stays_in_wallet(ledger: Ledger, attempt: Attempt | None) -> bool:
+    return attempt is not None and 0 < len(attempt.record.outputs) == len(
+        ledger.book.own_outputs(attempt.txid)
     )
 
 
@@ -383,6 +274,7 @@ def _outputs(ledger: Ledger, payment: Payment, attempt: Attempt | None) -> tuple
 
 def _attempt_info(state: PaymentState, payment: Payment, attempt: Attempt) -> AttemptInfo:
     record, confirmations = attempt.record, state.graph.confirmations(attempt.txid)
+    is_signed = bool(attempt.raw or confirmations)
     return AttemptInfo(
         txid=shown_txid(attempt.txid),
         role=record.role,
@@ -390,10 +282,11 @@ def _attempt_info(state: PaymentState, payment: Payment, attempt: Attempt) -> At
         fee_sats=record.fee_sats,
         rate_kvb=record.rate_kvb,
         paid_rate_kvb=attempt.paid_rate_kvb,
-        signed=bool(attempt.raw or confirmations),
+        signed=is_signed,
         broadcast=bool(confirmations) or (attempt.has_evidence and attempt is state.standing(payment)),
         confirmations=confirmations,
         stopped=None if attempt.stop is None else attempt.stop.reason,
+        refused_by=() if is_signed else tuple(v.node for v in attempt.verdicts if v.decision == "refuse"),
     )
 
 

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, get_args
 
 from cluster.features.phone.device import wallet_acts
+from cluster.features.phone.device.payment_facts import stages
 from cluster.features.phone.device.phone import Phone
 
 __all__ = ["ACTS", "Call"]
@@ -34,6 +35,8 @@ async def _use_wallet(name: str, phone: Phone, call: Call) -> dict[str, object]:
             answer = paying.holdings(act.wallet, fresh=act.fresh)
         case wallet_acts.GetPayment():
             answer = paying.payment(act.wallet, act.payment)
+        case wallet_acts.GetStages():
+            return stages(act, paying.world.now().wall_ms)
         case wallet_acts.GetPrice():
             answer = paying.price(fresh=act.fresh)
         case wallet_acts.ListChannels():

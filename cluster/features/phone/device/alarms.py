@@ -6,16 +6,13 @@ An alarm is stored when it is first seen, so the first device cannot take it bac
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from cluster.admin.overruled import own_view, reported
 from cluster.admin.refusals import OwnView, Transfer
-from cluster.errors import ClusterError
 from cluster.features.phone.device.first_device import Facts, FirstDevice
 from cluster.features.phone.device.person import PhonePerson
 from cluster.features.phone.device.stored_alarms import StoredAlarms
-from cluster.protocol.requests.phone_requests import MAX_HISTORY
-from cluster.protocol.requests.wallet_payloads import GetPayments, PaymentList, PaymentShown
+from cluster.protocol.requests.wallet_payloads import Overview
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Alarms"]
@@ -27,7 +24,6 @@ class Alarms:
     def __init__(self, first: FirstDevice) -> None:
         self._first, self._running, self._stored = first, first.running, StoredAlarms(first.journal)
         self._view: tuple[int, OwnView] | None = None
-        self._payments: dict[bytes, tuple[frozenset[str], Sequence[PaymentShown]]] = {}
 
     async def shown(self) -> Facts:
         """Return the alarms that are not dismissed, newest first. The first device is not asked."""
@@ -39,16 +35,11 @@ class Alarms:
         await self._stored.dismiss(txid)
         return {}
 
-    async def after_refresh(self, wallet: Wallet) -> None:
-        """Check a history that was just fetched. It names no payees, so the payments are fetched if it has changed."""
-        if not any(transfer.wallet == wallet.charter.name for transfer in self._own().transfers):
-            return
-        txids = frozenset(entry.txid for entry in self._first.history(wallet) if entry.sats < 0)
-        if txids != self._payments.get(wallet.wallet_id, (frozenset(), ()))[0]:
-            with suppress(ClusterError):  # the history alone still shows a refused txid or amount
-                _, listed = await self._first.ask(wallet, GetPayments("", MAX_HISTORY), PaymentList)
-                self._payments[wallet.wallet_id] = txids, listed.payments
-        if await self._raise_new(fetched=wallet):
+    async def after_refresh(self, wallet: Wallet, overview: Overview) -> None:
+        """Check the history and the payments that were just fetched."""
+        own, name = self._own(), wallet.charter.name
+        is_watched = any(transfer.wallet == name for transfer in own.transfers)
+        if is_watched and await self._raise_new(reported(own, name, overview)):
             self._first.world.tell("step", {})
 
     def _own(self) -> OwnView:
@@ -57,15 +48,8 @@ class Alarms:
             self._view = answered.revision, own_view(answered, wallets, self._first.world.now().wall_ms)
         return self._view[1]
 
-    def _reported(self, own: OwnView, fetched: Wallet | None) -> list[Transfer]:
-        signed: list[Transfer] = []
-        if isinstance(self._running, PhonePerson):
-            signed += [transfer for transfer in own.transfers if transfer.txid in self._running.signed_txids]
-        if fetched is not None:
-            payments = self._payments.get(fetched.wallet_id, (frozenset(), ()))[1]
-            signed += reported(own, fetched.charter.name, payments, self._first.history(fetched))
-        return signed
-
-    async def _raise_new(self, fetched: Wallet | None = None) -> bool:
+    async def _raise_new(self, fetched: Sequence[Transfer] = ()) -> bool:
         own = self._own()
-        return await self._stored.raise_new(own, self._reported(own, fetched))
+        txids = self._running.signed_txids if isinstance(self._running, PhonePerson) else set()
+        signed = [transfer for transfer in own.transfers if transfer.txid in txids]
+        return await self._stored.raise_new(own, [*signed, *fetched])

@@ -15,15 +15,17 @@ from cluster.admin.draft_facts import spend_facts
 from cluster.admin.draft_needs import DraftWeighed
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
-from cluster.features.phone.device.first_device import Facts, payment_facts
+from cluster.features.phone.device.first_device import Facts
 from cluster.features.phone.device.host import Journal
 from cluster.features.phone.device.own_payments import OwnPayments
+from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.forms import form_rate, form_text
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
@@ -269,7 +271,7 @@ def outline(shown: Shown) -> Facts:
     }
 
 
-def _about(drafted: payloads.Drafted, payment_id: str) -> payloads.PaymentShown:
+def _about(drafted: payloads.Drafted, payment_id: str) -> PaymentInfo:
     """Return the payment that a draft would change. Raise PeerError if it is not the one that was asked for."""
     if drafted.payment is None or drafted.payment.id != payment_id:
         raise PeerError("the first device answered about another payment", code="malformed-reply")
@@ -279,6 +281,6 @@ def _about(drafted: payloads.Drafted, payment_id: str) -> payloads.PaymentShown:
 def repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
     """Return the payment that a draft would repeat, so that the owner can ask for a second one."""
     earlier = error.facts.get("payment")
-    if again or not isinstance(earlier, payloads.PaymentShown):
+    if again or not isinstance(earlier, PaymentInfo):
         raise AlreadyPaid("This was paid again only lately. Wait until that payment has six confirmations.")
     return {"earlier": payment_facts(earlier)}

@@ -12,9 +12,8 @@ from msgspec.structs import asdict
 
 from cluster.errors import PeerError
 from cluster.features.phone.device.host import Journal, PhoneHost
+from cluster.features.phone.device.payment_facts import overview_facts
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.channel_payloads import ChannelFundsShown, GetChannelFunds
-from cluster.protocol.requests.leaves_shown import warnings_in
 from cluster.protocol.requests.phone_requests import (
     MAX_HISTORY,
     PhoneRequest,
@@ -23,18 +22,10 @@ from cluster.protocol.requests.phone_requests import (
     read_result,
     write_phone_request,
 )
-from cluster.protocol.requests.wallet_payloads import (
-    GetOverview,
-    GetPrice,
-    Overview,
-    PaymentList,
-    PaymentShown,
-    PriceShown,
-    TransactionShown,
-)
+from cluster.protocol.requests.wallet_payloads import GetOverview, GetPrice, Overview, PriceShown
+from cluster.protocol.requests.wallet_results import HistoryEntry
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.roster.serving_client import clients_called, default_client
-from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 
 if TYPE_CHECKING:  # the dashboard imports this module, and runs neither
@@ -48,17 +39,10 @@ __all__ = [
     "OverviewRecord",
     "client_of",
     "fields_of",
-    "leaf_facts",
-    "overview_facts",
-    "payment_facts",
-    "withdrawal_facts",
 ]
 
 OVERVIEW = "overview/"
 """The storage key prefix for an `OverviewRecord`. The wallet id follows."""
-
-MOVES = "moves/"
-"""The storage key prefix for the `ChannelFundsShown` that goes with a channel wallet's overview."""
 
 PRICE = "price"
 """The storage key of the first device's last `PriceShown`."""
@@ -96,23 +80,16 @@ class FirstDevice:
     async def refresh(self, wallet: Wallet) -> Overview:
         """Fetch and store the wallet's balance and history."""
         _, overview = await self.ask(wallet, GetOverview(MAX_HISTORY), Overview)
-        wallet_id, record = wallet.wallet_id.hex(), OverviewRecord(self.world.now().wall_ms, overview)
-        things = {OVERVIEW + wallet_id: encode(record)}
-        if is_channel_wallet(wallet.charter) and (
-            MOVES + wallet_id not in self.journal.things or overview.history != self.history(wallet)
-        ):
-            _, funds = await self.ask(wallet, GetChannelFunds(), ChannelFundsShown)
-            things[MOVES + wallet_id] = encode(funds)
-        await self.journal.commit(things=things)
+        record = OverviewRecord(self.world.now().wall_ms, overview)
+        await self.journal.commit(things={OVERVIEW + wallet.wallet_id.hex(): encode(record)})
         return overview
 
     def cached(self, wallet: Wallet) -> Facts:
         """Return the stored balance and history for the page, or {} if there are none."""
-        if (stored := self._stored(wallet)) is None:
-            return {}
-        return overview_facts(stored, self._moves(wallet)) | leaf_facts(stored, wallet)
+        stored = self._stored(wallet)
+        return {} if stored is None else overview_facts(stored.said, stored.at_ms, wallet.charter)
 
-    def history(self, wallet: Wallet) -> tuple[TransactionShown, ...]:
+    def history(self, wallet: Wallet) -> tuple[HistoryEntry, ...]:
         """Return the stored transactions that are signed, newest first."""
         stored = self._stored(wallet)
         return () if stored is None else stored.said.history
@@ -139,11 +116,6 @@ class FirstDevice:
         migrated = stored_overview(self.journal.things, wallet.charter)
         return None if migrated is None else OverviewRecord(*migrated)
 
-    def _moves(self, wallet: Wallet) -> tuple[str, ...]:
-        raw = self.journal.things.get(MOVES + wallet.wallet_id.hex())
-        wallets = decode(raw, ChannelFundsShown).wallets if raw else ()
-        return next((each.moves for each in wallets if each.wallet == wallet.charter.name), ())
-
     def _question(self, wallet: Wallet, wish: Wish) -> bytes:
         roster = self.running.roster
         client = client_of(self.journal, roster)
@@ -159,41 +131,6 @@ class FirstDevice:
 def client_of(journal: Journal, roster: Roster) -> str:
     """Return the name of the one client whose answers this phone accepts, or "" if its owner must name one."""
     return journal.things.get(CLIENT, b"").decode() or default_client(roster)
-
-
-def payment_facts(payment: PaymentShown) -> Facts:
-    """Return a payment for the page, with the sum of its outputs and the fee of its current transaction."""
-    fee_sats = next((attempt.fee_sats for attempt in payment.attempts if attempt.txid == payment.txid), 0)
-    return {
-        **fields_of(payment.with_json_stage()),
-        "sent_sats": sum(output.sats for output in payment.outputs),
-        "fee_sats": fee_sats,
-    }
-
-
-def withdrawal_facts(listed: PaymentList) -> Facts:
-    """Return for the page which nodes have confirmed a payment's withdrawal, or {} if it has none."""
-    return {} if listed.withdrawal is None else {"withdrawal": fields_of(listed.withdrawal)}
-
-
-def overview_facts(cached: OverviewRecord, moves: tuple[str, ...] = ()) -> Facts:
-    """Return a wallet's balance and history for the page. `moves` are txids that open or close a channel."""
-    said = cached.said
-    payments = [payment_facts(payment) for payment in said.payments]
-    history = [
-        fields_of(entry) | ({"is_move": True} if entry.txid in moves else {}) for entry in said.history
-    ]
-    funds = fields_of(said.funds)
-    del funds["leaf_warnings"]  # `leaf_facts` has those that fit the wallet
-    listed = {"payments": payments, "history": history, "at_ms": cached.at_ms}
-    return fields_of(said) | funds | listed
-
-
-def leaf_facts(cached: OverviewRecord, wallet: Wallet) -> Facts:
-    """Return the warnings about recovery leaves for the page, each with the commands that end it."""
-    warnings, name = warnings_in(cached.said.funds, wallet.charter), wallet.charter.name
-    listed = [{**fields_of(warning), "commands": warning.commands(name)} for warning in warnings]
-    return {"leaf_warnings": listed} if listed else {}
 
 
 def fields_of(payload: Struct) -> Facts:

@@ -12,19 +12,20 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Protocol
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from cluster.errors import ClusterError, Misbehaviour, PeerError, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, fields_of
+from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.destinations import parse_invoice, payee_name
 from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
-from cluster.protocol.requests.wallet_payloads import PayeeTextsShown
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, read_invoice
 
@@ -125,10 +126,10 @@ class InvoiceActs:
             raise StateError("this draft is out of date; enter the payment again", code="stale-draft")
         name, wish = quoted
         try:
-            payment = await ask_as_owner(name, wish, payloads.ChannelPaymentShown)
+            payment = (await ask_as_owner(name, wish, payloads.ChannelPaymentShown)).payment
         except PeerError as error:
             raise PeerError(f"{error}; it may have started anyway", code="outcome-unknown") from None
-        if payment.invoice != wish.invoice:
+        if payment.channel is None or payment.channel.invoice != wish.invoice:
             raise _about_another("payment")
         self._confirmed[payment.id] = wish.invoice
         return {"holder": wish.holder, "payment": payment.id}
@@ -136,7 +137,7 @@ class InvoiceActs:
     async def payment(self, name: str, holder: str, payment_id: str) -> Facts:
         """Fetch one payment."""
         wish = payloads.GetChannelPayment(holder, payment_id)
-        payment = await self._ask(name, wish, payloads.ChannelPaymentShown)
+        payment = (await self._ask(name, wish, payloads.ChannelPaymentShown)).payment
         if payment.id != payment_id:
             raise _about_another("payment")
         return self._payment_facts(name, payment)
@@ -167,26 +168,27 @@ class InvoiceActs:
 
     def _wallet_facts(self, name: str, wallet: payloads.LightningWalletShown) -> Facts:
         return {
-            **fields_of(wallet),
+            **asdict(wallet),
             "payments": [self._payment_facts(name, payment) for payment in wallet.payments],
             "invoices": [self._own_facts(name, invoice) for invoice in wallet.invoices],
         }
 
-    def _payment_facts(self, name: str, payment: payloads.ChannelPaymentShown) -> Facts:
-        if self._confirmed.get(payment.id, payment.invoice) != payment.invoice:
+    def _payment_facts(self, name: str, payment: PaymentInfo) -> Facts:
+        channel, progress, texts = payment.channel, payment.invoice, payment.payee_texts
+        if not channel or not progress or self._confirmed.get(payment.id, channel.invoice) != channel.invoice:
             raise _about_another("payment")
-        invoice, preimage = self._read(name, payment.invoice), (payment.preimage or "").zfill(64)
+        invoice, preimage = self._read(name, channel.invoice), (progress.preimage or "").zfill(64)
         is_paid = sha256(bytes.fromhex(preimage)).digest() == invoice.payment_hash
-        texts = payment.payee_texts
-        if texts is not None and not is_paid:
-            texts = PayeeTextsShown(texts.description)
-        checked = replace(
-            payment,
-            preimage=preimage if is_paid else None,
-            address="" if invoice.offer_id else payment.address,
-            payee_texts=texts,
-        )
-        return fields_of(checked) | _invoice_facts(invoice)
+        progress = replace(progress, preimage=preimage if is_paid else None)
+        checked = replace(payment, invoice=progress, payee_texts=texts and texts.shown(is_paid=is_paid))
+        return {
+            **payment_facts(checked),
+            **_invoice_facts(invoice),
+            "preimage": progress.preimage,
+            "fee_msat": channel.fee_msat,
+            "max_fee_msat": channel.max_fee_msat,
+            "address": "" if invoice.offer_id else payment.source or "",
+        }
 
     def _own_facts(self, name: str, shown: payloads.OwnInvoiceShown) -> Facts:
         return {**fields_of(shown), **_invoice_facts(self._read(name, shown.invoice))}

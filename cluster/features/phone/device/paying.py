@@ -7,18 +7,18 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from cluster.admin.draft_facts import payment_options
 from cluster.admin.facts import called
 from cluster.errors import ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafting import Drafting
 from cluster.features.phone.device.drafts import Shown
-from cluster.features.phone.device.first_device import Facts, payment_facts, withdrawal_facts
+from cluster.features.phone.device.first_device import Facts
 from cluster.features.phone.device.host import Journal, PhoneHost
 from cluster.features.phone.device.invoices import InvoiceActs
 from cluster.features.phone.device.known_channels import KnownChannels
 from cluster.features.phone.device.node import PhoneNode
 from cluster.features.phone.device.own_approvals import OwnApprovals
 from cluster.features.phone.device.own_requests import OwnRequests
+from cluster.features.phone.device.payment_facts import named_payment, payment_details
 from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import stored_message
@@ -31,6 +31,7 @@ from cluster.protocol.requests.channel_payloads import (
     AbilitiesShown,
     GetAbilities,
 )
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
 from cluster.protocol.requests.subject import Subject
@@ -42,7 +43,6 @@ from cluster.protocol.requests.wallet_payloads import (
     GetToken,
     LabelAddress,
     PaymentList,
-    PaymentShown,
     TakeAddress,
     Token,
 )
@@ -83,8 +83,9 @@ class Paying(Drafting):
         """Return a wallet's cached balance and history, or {} if none is cached. With `fresh`, fetch them first."""
         wallet = called(name, self.running.wallets)
         if fresh:
-            await self._forget_stopped((await self._first.refresh(wallet)).payments)
-            await self.alarms.after_refresh(wallet)
+            overview = await self._first.refresh(wallet)
+            await self._forget_stopped(overview.payments)
+            await self.alarms.after_refresh(wallet, overview)
         return self._first.cached(wallet)
 
     @cached_property
@@ -98,14 +99,10 @@ class Paying(Drafting):
         """Fetch the current state of one payment from the first device."""
         wallet = called(name, self.running.wallets)
         _, found = await self._first.ask(wallet, GetPayments(payment_id), PaymentList)
-        if [payment.id for payment in found.payments] != [payment_id]:
-            raise PeerError("the first device answered about another payment", code="malformed-reply")
-        await self._forget_stopped(found.payments)
-        payment, node = found.payments[0], self.running
+        payment, node = named_payment(found, payment_id), self.running
+        await self._forget_stopped([payment])
         is_own = (payment.origin, payment.device) == ("device", node.roster.name_of(node.identity.public))
-        return (
-            payment_facts(payment) | payment_options(payment, wallet, is_own=is_own) | withdrawal_facts(found)
-        )
+        return payment_details(found, wallet, self._first.history(wallet), is_own=is_own)
 
     async def new_address(self, name: str) -> Facts:
         """Have the first device hand out a receive address, and return its `index` for this phone to derive."""
@@ -235,7 +232,7 @@ class Paying(Drafting):
         await self._forget_stopped([accepted.payment])
         return accepted.payment.id
 
-    async def _forget_stopped(self, payments: Iterable[PaymentShown]) -> None:
+    async def _forget_stopped(self, payments: Iterable[PaymentInfo]) -> None:
         stopped = {payment.id for payment in payments if payment.status in _STOPPED}
         if self._approvals is not None:
             await self._approvals.forget(lambda kept: kept.payment_id in stopped)

@@ -8,7 +8,9 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct, ValidationError, convert
 
 from cluster.errors import UsageError
-from cluster.protocol.requests.wallet_payloads import Blocks, HexText, PaymentId
+from cluster.protocol.requests.bounds import HexText, PaymentId
+from cluster.protocol.requests.payment_stages import OwnRequest, Report
+from cluster.protocol.requests.wallet_payloads import Blocks
 
 Days = Annotated[int, Meta(ge=1, le=7)]
 """How long a payment may wait for its approvals. No node keeps a request longer."""
@@ -40,6 +42,12 @@ class DismissAlarm(PageAct, frozen=True, tag="dismiss-alarm"):
     """Hide an alarm."""
 
     id: Short
+
+
+class GetStages(PageAct, frozen=True, tag="stages"):
+    """Merge the first device's report of each payment, if any, with this device's own request."""
+
+    pairs: tuple[tuple[Report | None, OwnRequest], ...]
 
 
 class AboutWallet(PageAct, frozen=True):
@@ -170,7 +178,7 @@ AboutInvoices = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | 
 AboutDrafts = Draft | GetFees | DraftBump | DraftCancel
 WalletAct = (
     GetPrice | GetAlarms | DismissAlarm | GetHoldings | ListChannels | GetPayment | NewAddress | PaymentLink
-    | ReadPayee | GetPayees | AboutDrafts | AboutInvoices
+    | ReadPayee | GetPayees | GetStages | AboutDrafts | AboutInvoices
 )  # fmt: skip
 
 

@@ -3,19 +3,16 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 import pytest
-from msgspec import convert, structs
+from msgspec import structs
 from worlds.world import START_MS, World
 
 from cluster.admin.node_queries import NodeQueries
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.leaves_shown import openings_in, warnings_in
-from cluster.protocol.requests.list_payloads import CoinShown
-from cluster.protocol.requests.wallet_payloads import Funds
+from cluster.protocol.requests.received import checked_balance, checked_coin
+from cluster.protocol.requests.wallet_results import Balance, Utxo
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES, LeafPlan
 from cluster.protocol.wallets.charter_summary import leaf_warning, lock_words
@@ -164,27 +161,28 @@ def test_a_lock_that_passes_during_key_generation_warns_and_strands_nothing():
 def test_the_largest_warnings_reach_another_device_and_false_ones_are_dropped():
     world = World()
     world.leaves = tuple(leaf(f"l{index}", older=9) for index in range(MAX_RECOVERY_LEAVES))
-    charter, funds, most = world.charter(), Funds(*[0] * 7), 21 * 10**14
-    coin = CoinShown("ab", 0, 1, "a", "", 1, "available")
+    charter, funds, most = world.charter(), Balance("another", *[0] * 7), 21 * 10**14
+    coin = Utxo(f"{'ab' * 32}:0", 1, "a", "", False, 1, True, False)
     warnings = tuple(LeafWarning(plan.name, most, most, 2**32, is_relative=True) for plan in charter.leaves)
     openings = tuple(LeafOpening(plan.name, is_open=False, opens_time=302 * 10**9) for plan in charter.leaves)
 
-    def received(payload, **fields):
-        sent = convert(
-            SimpleNamespace(**structs.asdict(payload) | fields), type(payload), from_attributes=True
+    def warnings_in(*sent):
+        balance = checked_balance(
+            decode(encode(structs.replace(funds, leaf_warnings=sent)), Balance), charter
         )
-        return decode(encode(sent), type(payload))
+        assert balance.wallet == charter.name
+        return balance.leaf_warnings
 
-    assert warnings_in(received(funds, leaf_warnings=warnings), charter) == warnings
-    assert openings_in(received(coin, leaves=openings), charter) == openings
-    false = [LeafWarning(*fields, True) for fields in (("l8", 1, 1, 1), ("l0", 1, 2, 1), ("l0", 1, 1, -1))]
-    assert not warnings_in(received(funds, leaf_warnings=false), charter)
+    def openings_in(*sent):
+        return checked_coin(decode(encode(structs.replace(coin, leaves=sent)), Utxo), charter).leaves
+
+    assert warnings_in(*(structs.replace(warning, is_relative=False) for warning in warnings)) == warnings
+    assert openings_in(*openings) == openings
+    false = (("l8", 1, 1, 1), ("l0", 1, 2, 1), ("l0", 1, 1, -1), ("l0", 2**60, 1, 1), ("l0", 1, 1, 2**60))
+    assert not warnings_in(*(LeafWarning(*fields, True) for fields in false))
     assert not openings_in(
-        received(coin, leaves=[LeafOpening("l8", True, 1), LeafOpening("l0", True, -1)]), charter
+        LeafOpening("l8", True, 1), LeafOpening("l0", True, -1), LeafOpening("l0", True, 2**60)
     )
-    for absurd in (("l0", 2**60, 1, 1), ("l0", 1, 1, 2**60)):
-        with pytest.raises(ValueError, match="Expected `int` <"):
-            received(funds, leaf_warnings=[LeafWarning(*absurd, True)])
 
 
 def test_a_proposals_holders_and_warnings_are_fields(monkeypatch):
