@@ -12,10 +12,11 @@ from assent.cli.inbox.devices import answer, show
 from assent.cli.inbox.member_options import MemberOptions, member_options
 from assent.cli.inbox.reply import Reply
 from assent.cli.member.options import fingerprint_option, yes_option
-from assent.cli.owner import confirm, owner_signer
+from assent.cli.owner import confirm, has_person, owner_signer
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
 from assent.node import Node
+from cluster.errors import UsageError
 
 __all__ = ["approve", "clock", "pending", "refuse"]
 
@@ -75,11 +76,11 @@ def pending(call: Call, *, gatherer: str) -> None:
 @member_options
 @person_rescue
 @_out_option
-@click.argument("subject", metavar="ID")
+@click.argument("subject", metavar="[ID]", required=False)
 def approve(
     call: Call,
     *,
-    subject: str,
+    subject: str | None,
     yes: bool,
     number: str,
     message: str | None,
@@ -95,6 +96,7 @@ def approve(
 
     ID is at least the first 8 hex digits of an id from `assent pending`. For a payment it may also be its txid, its
     payment id or its key. Only the first device knows the last two, so elsewhere they need your confirmation.
+    Without ID, the command shows the only thing that waits for you, and asks; a script must give the ID.
 
     A proof (`assent prove`) always takes the passphrase, and without a confirmation its text in --message. If
     several have the same text, as for reserves, you can approve them together.
@@ -104,13 +106,18 @@ def approve(
 
     \b
     Examples:
+      assent approve
       assent approve 3f9a1c07
       assent approve 3f9a1c07 --number 42
     """
+    if not subject and (yes or not has_person(call)):
+        raise UsageError(
+            "without a confirmation at a terminal, give the ID from `assent pending`", code="invalid-id"
+        )
     answer(
         call,
         Reply(
-            subject,
+            subject or "",
             True,
             yes,
             number,

@@ -15,5 +15,5 @@ __all__ = ["reading"]
 @contextmanager
 def reading(call: Call, wallet: str) -> Iterator[ApproverReader]:
     """Unlock and connect this device, and yield its way to the wallet."""
-    with as_person(call) as (connection, _):
+    with as_person(call) as connection:
         yield ApproverReader.open(connection, wallet)

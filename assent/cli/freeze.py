@@ -157,8 +157,8 @@ def _warn_of_others(output: Output, names: Sequence[str]) -> None:
 
 
 def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
-    with as_person(call) as (connection, roster):
-        results = freeze_as_approver(connection, roster, [wallet], duration_ms)
+    with as_person(call) as connection:
+        results = freeze_as_approver(connection, connection.person.roster, [wallet], duration_ms)
         known = {each.charter.name for each in connection.person.wallets.values()}
         other_releases = tuple(connection.person.members.mismatches().values())
     names = [result.wallet for result in results]

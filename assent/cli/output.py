@@ -73,7 +73,12 @@ def report_error(output: Output, error: ClusterError) -> int:
     from assent.cli.hints import with_hint
 
     text = with_hint(error)
-    output.talk(f"assent: {text}", Level.WARNING if isinstance(error, Waiting) else Level.REFUSAL)
+    if output.given and error.facts.get(
+        "is_proposed"
+    ):  # the command has done its work, and the rest is others'
+        output.talk(f"Proposed: {text}", Level.APPROVAL)
+    else:
+        output.talk(f"assent: {text}", Level.WARNING if isinstance(error, Waiting) else Level.REFUSAL)
     if output.as_json and not output.given:
         facts = {"kind": type(error).__name__, "code": error.code, "text": text}
         with suppress(OSError):  # stdout may be what failed

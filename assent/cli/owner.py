@@ -17,7 +17,15 @@ if TYPE_CHECKING:
     from cluster.io.storage.datadir import DataDir
     from cluster.protocol.keys.seed import Seed
 
-__all__ = ["confirm", "offer_to_date_budgets", "owner_signer", "show_date", "signer_of", "unlock_node"]
+__all__ = [
+    "has_person",
+    "confirm",
+    "offer_to_date_budgets",
+    "owner_signer",
+    "show_date",
+    "signer_of",
+    "unlock_node",
+]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
@@ -49,7 +57,7 @@ def unlock_node(call: Call, datadir: DataDir) -> Seed:
 
 def offer_to_date_budgets(call: Call, datadir: DataDir, signer: Signer) -> None:
     """Ask a person at the terminal to confirm the date, if a new or restored node's budgets wait for that."""
-    if not _has_person(call):
+    if not has_person(call):
         return
     with suppress(ClusterError):  # a newcomer's node does not run before it is a member
         node = Node(datadir)
@@ -64,7 +72,8 @@ def offer_to_date_budgets(call: Call, datadir: DataDir, signer: Signer) -> None:
             call.output.talk("correct the system's time, and then run `assent clock confirm`")
 
 
-def _has_person(call: Call) -> bool:
+def has_person(call: Call) -> bool:
+    """Return True if somebody at a terminal reads what is printed, and answers the prompts."""
     return call.passphrase.asks and sys.stdin.isatty() and sys.stderr.isatty()
 
 
@@ -80,7 +89,7 @@ def _confirm_date(node: Node, seed: Seed, shown_ms: int | None) -> None:
 
 def show_date(call: Call, node: Node, act: str = "passphrase") -> int | None:
     """Show and return the time that the node wants confirmed, if it has one and a person is at the terminal."""
-    if not _has_person(call):
+    if not has_person(call):
         return None
     try:
         date_ms = node.status().date_to_confirm_ms

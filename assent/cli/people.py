@@ -49,9 +49,10 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
       assent requests
       assent approve 3fa85f64
     """
-    with as_person(call, gatherer) as (connection, roster):
+    with as_person(call, gatherer) as connection:
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
         payees = [] if gatherer else list_payees(connection)
+    roster = connection.person.roster
     paragraphs = [call.output.amounts(request_text(request, roster)) for request in listed.readable]
     paragraphs += map(payee_entry, payees)
     for request_id, code in listed.unreadable.items():
@@ -103,7 +104,7 @@ def answer_request(call: Call, connection: PersonConnection, view: RequestView, 
     call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))
 
 
-def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[PersonConnection, Roster]]:
+def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[PersonConnection]:
     """Unlock this approver's device and connect it to the coordinators.
 
     During an emergency sweep, the device that runs `assent rescue --listen` can replace the coordinators. Pass

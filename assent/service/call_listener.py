@@ -6,6 +6,7 @@ The connection of `OpenRequests` cannot do that: it is open only during requests
 from __future__ import annotations
 
 import os
+import re
 import socket
 import time
 from collections.abc import Callable
@@ -203,4 +204,6 @@ class CallListener:
 
 def _offer_of(party: Party) -> ServiceOffer:
     writers = sum(record.kind == "writer" for record in party.standing)
-    return ServiceOffer(writers, system_clock().wall_ms)
+    node = node_beside(party.datadir)
+    host = read_config(node).name if node else re.sub(r"[^A-Za-z0-9._-]", "", socket.gethostname())[:64]
+    return ServiceOffer(writers, system_clock().wall_ms, host if node or writers > 1 else "")

@@ -219,7 +219,5 @@ def _assumed(wallet: Membership) -> str:
     if not wallet.profiles:
         return "this device knows no policy of this wallet; each node checks that it can still pay before it approves"
     if wallet.unknown:
-        return (
-            f"the policy of {', '.join(wallet.unknown)} is not known here, and might allow or refuse anything"
-        )
+        return f"the present policy of {', '.join(wallet.unknown)} is unverified, and might allow or refuse anything"
     return ""

@@ -5,7 +5,7 @@ Every device shows the result of `change_end`. No signer relies on it, since a s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -134,6 +134,12 @@ def _fewest(best_first: list[_Part], suffices: Callable[[Iterable[_Part]], bool]
     return kept
 
 
+def _after_visits(said: Countdown, visited: set[bytes]) -> Countdown:
+    """Return a countdown without the wait for air-gapped signers, whose approval is needed anyway and ends it."""
+    is_short = said.awaited and visited.issuperset(said.awaited) and not (said.refused or said.missing)
+    return replace(said, awaited=(), delay_ms=said.short_ms) if is_short else said
+
+
 class _Nodes:
     """Reads the nodes' votes and countdowns about one change."""
 
@@ -146,7 +152,9 @@ class _Nodes:
         }
         self._gone = gone
         self._air_gapped_spares = set(seen.air_gapped).intersection(self._edits.spares)
-        self._said: Mapping[bytes, Countdown] = said | ({roster_store.me: seen.own} if seen.own else {})
+        said |= {roster_store.me: seen.own} if seen.own else {}
+        visited = {key for key in self._air_gapped_spares if is_needed(roster_store, self._edits, [key])}
+        self._said = {key: _after_visits(countdown, visited) for key, countdown in said.items()}
         running = {key: one for key, one in self._said.items() if one.is_running(self._now_ms)}
         off = {key for one in running.values() for key in one.off} - (
             {roster_store.me} if seen.own else set()

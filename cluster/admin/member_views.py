@@ -27,7 +27,6 @@ from cluster.protocol.members.statements import (
     Timing,
 )
 from cluster.protocol.roster.roster import NodeEntry
-from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
     from cluster.signer.node.members.dealing import Duty
@@ -318,9 +317,6 @@ def _waits(
             yield f"the approval of {lacking} more of these nodes' owners: {owners}"
         if unsigned:
             yield f"the end of the delay at {', '.join(_names_in(change, roster_store, unsigned))}"
-    if delay is not None and delay.wait_ms:
-        whole_ms = delay.long_ms if delay.reasons or delay.wait_ms > delay.short_ms else delay.short_ms
-        yield f"{remaining_of(delay.wait_ms, whole_ms)} of this node's delay of {duration(whole_ms)}"
     if asks_again:
         yield "your second approval, now that the delay has passed"
 

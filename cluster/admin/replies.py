@@ -245,6 +245,7 @@ class WalletCall(Struct, frozen=True):
     id: str
     state: str
     data: str
+    host: str = ""
 
 
 class Unlocked(Struct, frozen=True):

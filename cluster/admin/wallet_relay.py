@@ -129,7 +129,7 @@ class NodeCalls:
         self._read_replies(call)
         if (outcome := self._outcome(call, now.monotonic_ms)) is not None:
             self._forget(request.id)
-            return WalletCall(request.id.hex(), outcome.state, outcome.answer.hex()), None
+            return WalletCall(request.id.hex(), outcome.state, outcome.answer.hex(), outcome.host), None
         step, last = None, call.attempts[-1]
         if call.untried and (last.is_over or last.is_late(now.monotonic_ms)):
             step = self._node.visited(partial(self._send, call), now, entropy)

@@ -52,6 +52,8 @@ class RemoteServices:
     def __init__(self) -> None:
         self._offers: dict[bytes, tuple[_Offer, ...]] = {}
         self._calls: dict[bytes, _Call] = {}
+        self.hosts: dict[bytes, str] = {}
+        """The computer of each client's latest writer. It outlasts the offer, so that an error can name it."""
 
     def offered(self, client: bytes, now_ms: int) -> list[RemoteService]:
         """Return the services of a client that take calls. The latest writer comes first."""
@@ -64,6 +66,8 @@ class RemoteServices:
         service = RemoteService(header.sender, header.boot_id)
         if isinstance(body, ServiceOffer):
             self._note(_Offer(body.writers, body.started_ms, service, turn.now.monotonic_ms))
+            if self._offers[header.sender][0].service == service:
+                self.hosts[header.sender] = body.host
             return
         assert isinstance(body, WalletRelayReply)
         call = self._calls.get(header.request_id)

@@ -25,12 +25,11 @@ def reply_of(call: Callable[[], bytes]) -> WalletRelayReply:
     """Return the reply that carries the answer of `call()`, or names its failure."""
     try:
         answer = call()
-    except Waiting:
-        return WalletRelayReply("timeout")
     except AuthenticationError:
         return WalletRelayReply("unreadable")
-    except ClusterError:
-        return WalletRelayReply("no-service")
+    except ClusterError as error:
+        host = str(error.facts.get("service_host", ""))
+        return WalletRelayReply("timeout" if isinstance(error, Waiting) else "no-service", host=host)
     if len(answer) > MAX_RELAYED_BYTES:
         return WalletRelayReply("unreadable")
     return WalletRelayReply("answered", answer)

@@ -48,6 +48,13 @@ class ServiceRouter:
         if len(request) > MAX_RELAYED_BYTES:
             raise unknown_device()
         clients = answering_keys(request, self._roster)
+        try:
+            return self._call(clients, request)
+        except ClusterError as error:
+            error.facts = {"service_host": next(filter(None, map(self._remote.hosts.get, clients)), "")}
+            raise
+
+    def _call(self, clients: list[bytes], request: bytes) -> bytes:
         failure: ClusterError = _not_running()
         for service in self._awaited_services(clients):
             try:
@@ -81,10 +88,15 @@ class ServiceRouter:
             for service in self._remote.offered(client, system_clock().monotonic_ms):
                 yield partial(self._call_remote, service)
             if client == identity:
-                yield partial(_call_local, local)
+                yield partial(self._call_beside, client, local)
         # The sandbox hides the files of a client that has no node. Its service refuses another client's calls itself.
         if not identity and exists(local.control_socket):
             yield partial(_call_local, local)
+
+    def _call_beside(self, client: bytes, local: DataDir, request: bytes) -> bytes:
+        answer = _call_local(local, request)
+        self._remote.hosts.pop(client, None)  # it has taken the client back
+        return answer
 
     def _call_remote(self, service: RemoteService, request: bytes) -> bytes:
         call_id = os.urandom(32)

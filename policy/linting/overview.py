@@ -30,7 +30,7 @@ class Overview:
         wallet, can = self.membership, self.abilities
         keys = [*(node.name for node in wallet.nodes), *wallet.outsiders]
         locking = ", ".join(lock.name or "it is locked already" for lock in self.locks)
-        unknown = f"none known; the policy of {', '.join(wallet.unknown)} is not known"
+        unknown = f"none known; the policy of {', '.join(wallet.unknown)} is unverified"
         return (
             f"true threshold: any {wallet.threshold} of {', '.join(keys)}",
             f"pay any amount to a new payee: {_answer(can.pay)}",
@@ -62,7 +62,7 @@ def overview(membership: Membership, *, now_ms: int) -> Overview:
 def _why_no_thefts(membership: Membership) -> str:
     nodes = membership.nodes
     if membership.unknown:
-        return f"as the policy of {', '.join(membership.unknown)} is not known"
+        return f"as the policy of {', '.join(membership.unknown)} is unverified"
     if membership.outsiders:
         return "as keys outside the cluster can sign"
     if len({node.role for node in nodes}) < len(nodes):

@@ -13,6 +13,7 @@ from worlds.started import RESCUE
 
 from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
+from assent.cli.joining.terms import _policy_words
 from assent_migrations.ready_policies import as_in_14
 from cluster.admin.member_reviews import ChangeReview
 from cluster.admin.node_changes import node_change
@@ -367,3 +368,20 @@ def test_a_newcomer_gets_todays_tiers_even_if_the_others_hold_a_replaced_version
     for inviter in (SIGNER, PHONE):
         [policy] = chosen(world, inviter, "office", replaces=False).policies
         assert policy.digest == digest(world.ready("office", "tiers"))
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_a_successor_reads_the_table_of_the_set_up_only_for_a_ready_policy(tiers, is_edited):
+    [policy] = chosen(tiers, PHONE, HOME).policies
+    if is_edited:
+        policy = replace(policy, text=policy.text + "deny: [{name: none, when: {sent_above: 9btc}}]\n")
+    edits = tiers.node_edits(PHONE, tiers.new_node("successor", replaces=HOME), **{HOME: Exit.LOST})
+    del tiers.seats["successor"]
+    lines = _policy_words(policy, edits, tiers.roster_store(PHONE), verbose=False)
+    assert RESCUE in "".join(lines)
+    assert is_edited or ("waits 3 days" in " ".join(" ".join(lines).split()) and len(lines) < 30), "\n".join(
+        lines
+    )
+    assert ("5 payments per 24h" in "".join(lines), "this device's rules" in "".join(lines)) == (
+        not is_edited,
+    ) * 2

@@ -45,7 +45,7 @@ def counter(home, monkeypatch, capsys):
 @pytest.fixture
 def ann(counter, monkeypatch, capsys):
     world, package = counter.world, "assent._client.approver"
-    connected = nullcontext((Connection(world, "ann"), world.roster))
+    connected = nullcontext(Connection(world, "ann"))
     monkeypatch.setattr(f"{package}.approver.approver_connection", lambda *_: connected)
     for module in ("reading", "policies"):
         monkeypatch.setattr(f"{package}.{module}.now", lambda: world.now)

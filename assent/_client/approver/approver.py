@@ -158,21 +158,23 @@ class Listing[View](Protocol):
 @contextmanager
 def approver_connection(
     datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress, rescuer: str = ""
-) -> Iterator[tuple[PersonConnection, Roster]]:
-    """Open an approver's data directory, connect to the coordinators, and yield the connection and the roster.
+) -> Iterator[PersonConnection]:
+    """Open an approver's data directory, connect to the coordinators, and yield the connection.
+
+    Its roster changes when it catches up, so take `connection.person.roster` after fetching.
 
     `rescuer` is for an emergency sweep of the wallet when no coordinator is available. It has the form
     `NAME=tcp://HOST:PORT`, and names a node or client to connect to instead.
     """
     with opened(datadir, "person") as party:
-        roster = party.need_roster()
-        entry = rescue_coordinator_of(rescuer, roster, "--rescue") if rescuer else None
+        entry = rescue_coordinator_of(rescuer, party.need_roster(), "--rescue") if rescuer else None
         keys = party.keys(unlock(party.datadir))
         with PersonConnection(party, keys, carry, entry) as connection:
             known_ids = set(connection.person.wallets)
             try:
-                yield connection, roster
+                yield connection
             finally:
+                roster = connection.person.roster
                 for wallet_id, wallet in connection.person.wallets.items():
                     if wallet_id not in known_ids:
                         fingerprint = match_words("wallet", wallet.recovery_data)

@@ -61,5 +61,7 @@ def await_answer(
 
 def _failure(connection: PersonConnection, call: ServiceCall) -> RelayError:
     roster = connection.person.roster
-    state = likeliest_failure(call.replies.values()).state if call.replies else "sent"
-    return relay_failure(state, addressee_of(call.request), roster)
+    if not call.replies:
+        return relay_failure("sent", addressee_of(call.request), roster)
+    reply = likeliest_failure(call.replies.values())
+    return relay_failure(reply.state, addressee_of(call.request), roster, reply.host)

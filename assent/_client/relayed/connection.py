@@ -116,12 +116,12 @@ class ServiceConnection:
         while (call := self.node.wallet_call(call_id)).state != "answered":
             limit_s = {"sent": _ACKNOWLEDGE_S, "forwarded": _ANSWER_S}.get(call.state, -1.0)
             if time.monotonic() - started_s > limit_s:
-                raise self._failure(call.state)
+                raise self._failure(call.state, call.host)
             time.sleep(pause_after(time.monotonic() - started_s, _POLL_S, _LONGEST_POLL_S))
         return bytes.fromhex(call.data)
 
-    def _failure(self, state: str) -> RelayError:
-        return relay_failure(state, serving_client(self.node.datadir, self.roster), self.roster)
+    def _failure(self, state: str, host: str = "") -> RelayError:
+        return relay_failure(state, serving_client(self.node.datadir, self.roster), self.roster, host)
 
 
 def _encoded(request: PhoneRequest) -> bytes:

@@ -69,9 +69,13 @@ def request_for(datadir: DataDir, roster: Roster, wallet_id: bytes, wish: Wish) 
     return PhoneRequest(wallet_id, os.urandom(16), wish, serving_client(datadir, roster))
 
 
-def relay_failure(state: str, client: str, roster: Roster) -> RelayError:
-    """Return the error for a call to `client` that ended in `state`. `sent` means that no coordinator replied."""
-    host = _machine(client, roster)
+def relay_failure(state: str, client: str, roster: Roster, host: str = "") -> RelayError:
+    """Return the error for a call to `client` that ended in `state`. `sent` means that no coordinator replied.
+
+    `host` is where a coordinator says that the service last ran, which after a takeover is not the client's first.
+    """
+    there = "there" if host else "there or on a standby that has taken over"
+    host = host or _machine(client, roster)
     match state:
         case "sent":
             hosts = " or ".join(_machine(entry.name, roster) for entry in roster.coordinators)
@@ -83,8 +87,8 @@ def relay_failure(state: str, client: str, roster: Roster) -> RelayError:
             )
         case "no-service":
             return RelayError(
-                f"no coordinator reaches the wallet service on {host}; run `assent run` there, or if that computer is "
-                "lost, `assent client take-over` on its standby, or else `assent recover`; the last resort, with "
+                f"no coordinator reaches the wallet service on {host}; run `assent run` {there}, or if that computer "
+                "is lost, `assent client take-over` on its standby, or else `assent recover`; the last resort, with "
                 "which a key can pay twice, is `assent client use NAME` on the other devices",
                 code="service-not-running",
             )

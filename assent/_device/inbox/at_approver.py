@@ -54,6 +54,13 @@ class ApproverInbox:
     unread: dict[str, str]
     members: MembersShown | None
 
+    def waiting_ids(self) -> list[str]:
+        """Return the ids of all that waits for the approver, or may, since it cannot be read."""
+        ids = [
+            it.view.subject.request_id.hex() if isinstance(it, OpenRequest) else it.id for it in self.pending
+        ]
+        return [*ids, *(change.id for change in self.member_changes), *self.unread]
+
 
 def inbox_at_approver(connection: PersonConnection, progress: Progress) -> ApproverInbox:
     """Fetch everything that an approver can answer. Raise PeerError if no coordinator replies."""

@@ -45,6 +45,10 @@ class NodeInbox:
     members: MembersShown | None
     upgraded: Sequence[ChangeShown | PayeeProposed] = ()
 
+    def waiting_ids(self) -> list[str]:
+        """Return the ids of all that waits for the owner."""
+        return [*(matter.id for matter in self.pending), *(change.id for change in self.member_changes)]
+
 
 def inbox_at_node(node: Node) -> NodeInbox:
     """Return everything that the owner of a running node can answer."""

@@ -78,7 +78,7 @@ def notify(connection: PairingConnection, done: Done) -> None:
 def _unreachable(invitation: Invitation) -> PeerError:
     return PeerError(
         f"no answer at {invitation.where} for this invitation; check that `assent start` is running there and that "
-        "this device can reach that address",
+        "this device can reach that address, and if it shows a new invitation, run `assent join` with that one",
         code="first-device-unreachable",
     )
 

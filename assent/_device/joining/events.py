@@ -19,6 +19,15 @@ class InvitedBy(Event, frozen=True):
         return f"{self.host or 'the first device'} invites this device to a wallet on {self.network}"
 
 
+class InvitationReused(Event, frozen=True):
+    """An interrupted set-up goes on with its stored invitation to the address `where`."""
+
+    where: str
+
+    def describe(self) -> str:
+        return f"resuming the set-up with its invitation to {self.where}; for a new one, run `assent join INVITATION`"
+
+
 class NameInUse(Event, frozen=True):
     """Another device joined under this device's name first."""
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from assent._device.directory.setup_progress import Progress, delete_progress, load_progress, store_progress
 from assent._device.joining.device import Device
 from assent._device.joining.driver import Driver, begin_pairing, connect, look, notify
-from assent._device.joining.events import InvitedBy, NameInUse
+from assent._device.joining.events import InvitationReused, InvitedBy, NameInUse
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
@@ -98,11 +98,10 @@ def _find_pairing(
         datadir = DataDir.locate(options.root, network)
         progress = load_progress(datadir, "node", Progress)
         if progress is not None and exists(datadir.seed_file):
-            return (
-                datadir,
-                Invitation.read(options.invitation or progress.invitation or owner.invitation()),
-                (),
-            )
+            invitation = Invitation.read(options.invitation or progress.invitation or owner.invitation())
+            if progress.invitation and not options.invitation:
+                report(InvitationReused(invitation.where))
+            return datadir, invitation, ()
     invitation = Invitation.read(options.invitation or owner.invitation())
     state = look(invitation, options.socks)
     check_network(state.network, options.network)

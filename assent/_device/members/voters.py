@@ -80,7 +80,7 @@ def open_voter(
         is_renewing = exists(datadir.beside(RETIRED).seed_file)
         yield RenewedVoter(datadir, unlock) if is_renewing else NodeVoter.at(datadir, unlock)
     elif role == "person":
-        with approver_connection(datadir, unlock, progress) as (connection, _):
+        with approver_connection(datadir, unlock, progress) as connection:
             is_served = needs_coordinator and not exists(datadir.carrier_file)
             voter = ApproverVoter(connection) if is_served else UnservedVoter(connection)
             voter.catch_up()

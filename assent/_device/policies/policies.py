@@ -187,7 +187,14 @@ def change_waits(change: ChangeShown) -> Waiting:
         text += f"; it {'; '.join(end_lines(change.end))}"
     if change.missing_consents:
         text += f"; to consent, they run `assent approve {short_id}` on their own devices"
-    return Waiting(text, code="policy-change-pending")
+    return proposed(text)
+
+
+def proposed(text: str) -> Waiting:
+    """Return the outcome of a proposal that was made and now waits. It has the exit code of every wait."""
+    waiting = Waiting(text, code="policy-change-pending")
+    waiting.facts = {"is_proposed": True}
+    return waiting
 
 
 def simulate(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:

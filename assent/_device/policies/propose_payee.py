@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from assent._device.policies.allow_payee import Payee
-from assent._device.policies.policies import policy_for
+from assent._device.policies.policies import policy_for, proposed
 from assent.node import Node, Signer
 from cluster.admin.dates import local_date
 from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
@@ -92,7 +92,7 @@ def proposal_waits(proposal: PayeeProposed) -> ClusterError:
         text += f"; it takes effect on {local_date(proposal.takes_effect_at_ms)} at the earliest"
     if later := [node.node for node in proposal.nodes if node.why == ASKS_LATER]:
         text += f"; approve it then on {' and '.join(later)}"
-    return Waiting(text, code="policy-change-pending")
+    return proposed(text)
 
 
 def check_removal(removal: RemovalProposed) -> None:

@@ -56,8 +56,9 @@ _QUESTIONS = {
 def show(call: Call, gatherer: str) -> None:
     """Print what waits for the approver. A rescue's `gatherer` has only requests."""
     output = call.output
-    with as_person(call, gatherer) as (connection, roster):
-        inbox = _rescues(call, connection) if gatherer else inbox_at_approver(connection, output.report)
+    with as_person(call, gatherer) as connection:
+        inbox = _inbox(call, connection, gatherer)
+    roster = connection.person.roster
     blocks = [_text(call, entry, roster, gatherer) for entry in inbox.pending]
     blocks += map(member_text, inbox.member_changes)
     blocks += [
@@ -83,7 +84,9 @@ def show(call: Call, gatherer: str) -> None:
 
 def answer(call: Call, reply: Reply) -> None:
     """Show the entry that the approver names, and approve or refuse it."""
-    with as_person(call, reply.gatherer) as (connection, roster):
+    with as_person(call, reply.gatherer) as connection:
+        if reply.lacks_id:
+            reply = reply.for_only(_inbox(call, connection, reply.gatherer).waiting_ids())
         found = _find(call, connection, reply)
         claim = found.entry.subject.proof if isinstance(found.entry, RequestView) else None
         reply.check_message(None if claim is None else claim.text)
@@ -91,7 +94,7 @@ def answer(call: Call, reply: Reply) -> None:
             case RequestView() as view if claim is not None and reply.approves:
                 _approve_proof(call, connection, view, claim.text, reply)
             case RequestView() as view:
-                call.output.talk(request_text(OpenRequest.of(connection, view), roster))
+                call.output.talk(request_text(OpenRequest.of(connection, view), connection.person.roster))
                 reply.confirm(call, found, "Approve this request?")
                 answer_request(call, connection, view, approve=reply.approves)
             case ChangeView() as change:
@@ -132,7 +135,7 @@ def explain(call: Call, typed_id: str) -> None:
     """Print a request with each node's verdict, or a finished payment. Only a node knows its own reasons."""
     from assent._client.signing.verdicts import Verdicts
 
-    with as_person(call) as (connection, roster):
+    with as_person(call) as connection:
         found = find_or_report(connection, typed_id, call.output.report)
         if not isinstance(found, Found):
             from assent.cli.money.payments import payment_text
@@ -143,6 +146,7 @@ def explain(call: Call, typed_id: str) -> None:
         view = found.entry
         if not isinstance(view, RequestView):
             raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
+        roster = connection.person.roster
         request, verdicts = OpenRequest.of(connection, view), Verdicts(roster)
     rows = [request_text(request, roster), *(f"  {verdict}" for verdict in verdicts.news(view))]
     facts = {**request_facts(request, roster), "verdicts": verdicts.facts()}
@@ -163,7 +167,9 @@ def _find(call: Call, connection: PersonConnection, reply: Reply) -> Found[Entry
     return Found(view, view.subject.request_id.hex())
 
 
-def _rescues(call: Call, connection: PersonConnection) -> ApproverInbox:
+def _inbox(call: Call, connection: PersonConnection, gatherer: str) -> ApproverInbox:
+    if not gatherer:
+        return inbox_at_approver(connection, call.output.report)
     listed = list_requests(connection, call.output.report, include_ended=False)
     unread = {request_id.hex(): code for request_id, code in listed.unreadable.items()}
     return ApproverInbox([*listed.readable], [], [], unread, None)

@@ -56,6 +56,8 @@ def show(call: Call) -> None:
 def answer(call: Call, reply: Reply) -> None:
     """Show the entry that the owner names, and approve or refuse it."""
     node = Node(call.locate())
+    if reply.lacks_id:
+        reply = reply.for_only(inbox_at_node(node).waiting_ids())
     found = find_at_node(node, reply.typed_id)
     reply.check_message(text_to_sign(found.entry))
     if reply.approves and isinstance(found.entry, WalletProposed | CopyAwaited):

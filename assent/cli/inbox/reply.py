@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from assent._device.approving.approvals import check_expected_text
 from assent.cli.call import Call
 from assent.cli.inbox.member_options import MemberOptions
 from assent.cli.prompts import confirmed_by_user
-from cluster.errors import Refused
+from cluster.errors import Refused, UsageError
 
 if TYPE_CHECKING:
     from assent._device.inbox.found import Found
@@ -34,6 +36,24 @@ class Reply(Struct, frozen=True):
     out: Path | None = None
     member: MemberOptions = MemberOptions()
     message: str | None = None
+
+    def for_only(self, waiting: Sequence[str]) -> Reply:
+        """Return this approval without an id as one of the only entry among the ids that wait."""
+        if len(waiting) != 1:
+            cause = (
+                f"{len(waiting)} things wait for you, so give the ID of one"
+                if waiting
+                else "nothing waits for you"
+            )
+            raise UsageError(
+                f"{cause}; see `assent pending`", code="ambiguous-id" if waiting else "unknown-id"
+            )
+        return replace(self, typed_id=waiting[0])
+
+    @property
+    def lacks_id(self) -> bool:
+        """True for an approval without an id, which a person confirms once she has seen the entry."""
+        return self.approves and not self.typed_id
 
     def confirm(self, call: Call, found: Found[object], question: str) -> None:
         """Have an approval confirmed. Without a person to ask, the typed id must mean `found` beyond doubt."""

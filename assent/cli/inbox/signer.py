@@ -87,6 +87,8 @@ def answer(call: Call, reply: Reply) -> None:
     seed = call.unlock(datadir)
     with open_signer(datadir, lambda _: seed, output.report) as signer:
         inbox = SignerInbox(signer, output.report)
+        if reply.lacks_id:
+            reply = reply.for_only(inbox.listed().waiting_ids())
         entry = inbox.find(reply.typed_id)
         reply.check_message(text_to_sign(entry))
         bundle = inbox.bundle_of(entry)

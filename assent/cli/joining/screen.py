@@ -7,7 +7,7 @@ validated when they are decoded, and every line of another device's policy is es
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from itertools import zip_longest
 
 from assent._device.checks.checklist import ChecklistItem, checklist
@@ -19,11 +19,13 @@ from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import one_line
 from cluster.features.pairing.protocol.admission import steps
-from cluster.features.pairing.protocol.approval_table import Approvers, Row, Scope
+from cluster.features.pairing.protocol.approval_table import Approvers, Row, Scope, approval_table
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.pairing import Compare
 from cluster.features.pairing.protocol.summary import policy_words
+from cluster.features.pairing.protocol.tiers import tiers_in
+from cluster.features.pairing.ready_policies import Ready
 from cluster.io.settings.files import profile_of_texts
 from cluster.process.gateway_config import host_of
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
@@ -31,6 +33,7 @@ from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.wallets.backup_paper import qr_text
 from cluster.signer.judge.profiles import Texts
 from policy.explaining.prose import explain_profile
+from policy.profile.profile import Profile
 from policy.profile.wording import duration, remaining
 
 __all__ = [
@@ -39,6 +42,7 @@ __all__ = [
     "custom_policy_lines",
     "invite_lines",
     "plan_lines",
+    "ready_policy_lines",
     "show_wallet",
     "table_lines",
     "warning_lines",
@@ -155,17 +159,31 @@ def custom_policy_lines(texts: Texts, *, verbose: bool = False) -> list[str]:
             subsequent_indent="    ",
             break_long_words=False,
         )
-    if destinations := ChangedDestinations(None, profile, "", f"{texts.text}\n{texts.base}"):
-        lines += [
-            "Destinations",
-            *(f"  {line.removeprefix('added; now ')}" for line in destination_lines(destinations)),
-        ]
+    lines += _destinations(profile, texts)
     if verbose:
         lines += [
             *texts.text.splitlines(),
             *(["# It extends:", *texts.base.splitlines()] if texts.base else []),
         ]
     return [f"{MARK}{one_line(line)}" for line in lines]
+
+
+def ready_policy_lines(ready: Ready, shapes: Collection[tuple[int, int]]) -> list[str]:
+    """Return a ready policy as the table of the set-up, with every destination. `shapes` has each wallet's t and n."""
+    profile, is_halved = ready.profile, tiers_in(ready.profile) is not None and set(shapes) == {(2, 3)}
+    lines = table_lines(approval_table({"this device": profile}, 1), parts=2 if is_halved else 1)
+    notes = ["The first row that fits applies. These are this device's rules; each other device has its own."]
+    notes += [] if is_halved else [_BUDGET_PARTS]
+    notes += [f"Changed from the usual: {'; '.join(ready.changed)}."] if ready.changed else []
+    notes.append(f"Full policy: `assent pages {ready.kind}.yaml`, with these values.")
+    lines += ["", *(line for note in notes for line in _wrap(note))]
+    return [*lines, *map(one_line, _destinations(profile, Texts(ready.text)))]
+
+
+def _destinations(profile: Profile, texts: Texts) -> list[str]:
+    destinations = ChangedDestinations(None, profile, "", f"{texts.text}\n{texts.base}")
+    lines = [f"  {line.removeprefix('added; now ')}" for line in destination_lines(destinations)]
+    return ["Destinations", *lines] if destinations else []
 
 
 def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:

@@ -9,11 +9,10 @@ from assent._client.members.news import release_news, rival_news, unacknowledged
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.end_words import end_lines
-from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
+from cluster.admin.member_replies import MemberChange, MemberShown, MembersShown
 from cluster.admin.resharing_advice import for_hold, for_restored
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import one_line
-from policy.profile.wording import duration
 
 if TYPE_CHECKING:
     from assent._device.members.reviewing import Review
@@ -124,15 +123,7 @@ def _progress(change: MemberChange) -> Iterator[str]:
         yield f"VOID here: {change.void}"
         return
     yield from (f"waits for {what}" for what in change.waits_for)
-    if change.delay is not None and change.delay.wait_ms:
-        yield from _delay_rows(change.delay)
     yield from () if change.end is None else end_lines(change.end)
-
-
-def _delay_rows(delay: MemberDelay) -> Iterator[str]:
-    if delay.reasons and delay.long_ms > delay.short_ms:
-        yield f"this node takes up to {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
-        yield from (f"  {reason}" for reason in delay.reasons)
 
 
 def show_review(output: Output, review: Review) -> None:

@@ -118,7 +118,7 @@ def show_payments(call: Call, name: str, wallet: str, most: int, *, asks_all: bo
         from assent._client.approver.service import read_payments
         from assent.cli.people import as_person
 
-        with as_person(call) as (connection, _):
+        with as_person(call) as connection:
             listed, trouble = read_payments(connection, wallet, name, most)
     elif relayed := is_relayed(call):
         from assent._client.relayed.reading import fetch_payments

@@ -64,7 +64,7 @@ def _at_approver(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> R
     from assent._client.approver.payees import find_removable, remove_payee
     from assent.cli.people import as_person
 
-    with as_person(call) as (connection, _):
+    with as_person(call) as connection:
         payee = find_removable(connection, typed, wallet=wallet)
         _confirm(call, payee, skip_prompt=skip_prompt)
         return remove_payee(connection, payee, wallet=wallet)

@@ -28,8 +28,8 @@ __all__ = ["answer_change", "answer_found_change", "show_changes"]
 
 def show_changes(call: Call) -> None:
     """Print the policy changes that nodes have announced, and whether this approver may consent to or cancel each."""
-    with as_person(call) as (connection, roster):
-        result = list_changes(connection, roster, call.output.report)
+    with as_person(call) as connection:
+        result = list_changes(connection, connection.person.roster, call.output.report)
     blocks = [call.output.amounts(change_shown(change)) for change in result.changes]
     blocks += [
         call.output.styled(
@@ -49,7 +49,7 @@ def answer_change(
     """
     prefix = hex_prefix(typed_id, "assent policy changes", "CHANGE-ID")
     confirm = partial(confirm_consent, call, skip=skip_prompt) if consent else None
-    with as_person(call) as (connection, _):
+    with as_person(call) as connection:
         view = find_change(connection, prefix, call.output.report)
         answer_found_change(call, connection, view, confirm=confirm, payee_files=payee_files)
 

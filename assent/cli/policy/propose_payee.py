@@ -24,7 +24,7 @@ def propose_to_all(call: Call, payee: Payee, wallet: str, node: Node | None, *, 
     call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
     confirm(call, "Propose it to all nodes? That is also your consent.", "not proposed", skip=skip_prompt)
     if node is None:
-        with as_person(call) as (connection, _):
+        with as_person(call) as connection:
             propose = partial(propose_payee, connection, [payee.address], payee.note, wallet=wallet)
             proposal = past_stops(call, propose, skip_prompt=skip_prompt)
     else:

@@ -187,4 +187,4 @@ def _described(policy: Rules, agreeing: Sequence[Rules], roster_store: RosterSto
     text += f", with changed amounts ({'; '.join(policy.changed)})" if policy.changed else ""
     same = "the same tiers as" if policy.choices.signer else "which agrees with"
     names = [it.node for it in agreeing if it.kind and (it.choices.signer or not policy.choices.signer)]
-    return f"{text}, {same} {' and '.join(names)}" if names else text
+    return f"{text}, {same} {' and '.join(names)}, as last reported" if names else text

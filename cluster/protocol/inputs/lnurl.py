@@ -43,6 +43,10 @@ def is_lnurl(typed: str) -> bool:
 def read_lnurl(typed: str) -> Lnurl:
     """Parse an address or an LNURL for paying. Raise UsageError if it is invalid or of another kind."""
     text = re.sub(_PREFIX, "", typed, count=1).strip()
+    if text.startswith("₿"):
+        raise _invalid(
+            "this is a BIP 353 name, which this wallet cannot pay; ask the payee for an address or invoice"
+        )
     if foreign := re.search(r"[^\0-~]", text):  # before `lower`, which turns some into ASCII
         raise _invalid(
             f"the address has the character U+{ord(foreign[0]):04X}, which is not ASCII and may imitate "

@@ -17,6 +17,8 @@ OFFER_EVERY_MS = 10_000
 
 _Payload = Annotated[bytes, Meta(max_length=MAX_RELAYED_BYTES)]
 
+_Host = Annotated[str, Meta(max_length=64, pattern=r"^[A-Za-z0-9._-]*\Z")]
+
 RelayState = Literal["forwarded", "answered", "busy", "no-service", "timeout", "unreadable"]
 
 
@@ -27,20 +29,26 @@ class WalletRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class WalletRelayReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The progress of a relayed request: `forwarded` at once, then the service's signed `answer` or a failure."""
+    """The progress of a relayed request: `forwarded` at once, then the service's signed `answer` or a failure.
+
+    With a failure, `host` names the computer on which the service last ran, if the coordinator knows that.
+    """
 
     state: RelayState
     answer: _Payload = b""
+    host: _Host = ""
 
 
 class ServiceOffer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The sender is a wallet service that takes calls. `writers` counts the changes of writer in its log.
 
-    Of two with one key, the one with more of those gets the calls, or else the one that started later.
+    Of two with one key, the one with more of those gets the calls, or else the one that started later. `host` names
+    its computer, for advice only.
     """
 
     writers: Count
     started_ms: Millis
+    host: _Host = ""
 
 
 class ServiceRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -53,4 +61,4 @@ class ServiceRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 def likeliest_failure(replies: Iterable[WalletRelayReply]) -> WalletRelayReply:
     """Return the reply that best explains why none of one or more coordinators brought a valid answer."""
     order = ("timeout", "forwarded", "busy", "unreadable", "no-service", "answered")
-    return min(replies, key=lambda reply: order.index(reply.state))
+    return min(replies, key=lambda reply: (order.index(reply.state), not reply.host))

@@ -87,7 +87,7 @@ def test_an_approvers_freeze_covers_it(home, monkeypatch):
     )
     monkeypatch.setattr("assent._client.rescue.freezes.now", lambda: world.now)
     monkeypatch.setattr("assent.cli.freeze.read_role", lambda datadir: "person")
-    monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext((connection, world.roster)))
+    monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext(connection))
     assert run(["freeze", *AT_NODE]) == 0
     assert frozen(home, "node1") == BOTH
 

@@ -116,7 +116,7 @@ def approve_through(world, wait, monkeypatch):
     )
     monkeypatch.setattr(freezes, "now", lambda: world.now)
     monkeypatch.setattr("assent.cli.freeze.read_role", lambda datadir: "person")
-    monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext((connection, world.roster)))
+    monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext(connection))
 
 
 def test_an_approver_asks_for_every_wallet_before_waiting_for_a_silent_node(home, monkeypatch):

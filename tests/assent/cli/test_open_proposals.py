@@ -132,3 +132,10 @@ def test_the_refusal_that_ends_a_payment_does_not_advise_cancelling_it(make, say
     with home.running():
         shown = says("refuse", view.subject.request_id.hex())
     assert "too few nodes are left" in shown and "assent cancel" not in shown
+
+
+@pytest.mark.parametrize("words", [("policy", "amounts", "pocket-money=50000sat", "--yes", *PASS), ALLOW])
+def test_a_proposal_that_was_made_does_not_end_like_an_error(make, says, words):
+    with make().running():
+        said = says(*words, exits=5)
+    assert said.splitlines()[-1].startswith("Proposed: ") and "assent: " not in said

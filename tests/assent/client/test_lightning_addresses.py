@@ -169,3 +169,8 @@ def test_only_the_proxy_resolves_names_also_for_the_callback_of_an_onion_service
         assert "your own network" not in failure(net, text="shop@other.example", socks=tor.where)
     assert failure(net, socks=socks)
     assert not net.looked_up and PUBLIC not in net.dialled
+
+
+def test_a_bip_353_name_is_called_by_its_name():
+    with pytest.raises(UsageError, match="is a BIP 353 name, which this wallet cannot pay"):
+        read_lnurl("₿ann@shop.example")

@@ -21,6 +21,7 @@ from cluster.devices.call_taker import MAX_OPEN, CallTaker
 from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process import service_router
+from cluster.process.service_replies import reply_of
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.wallet_relay import (
@@ -64,13 +65,13 @@ class Paired(MemberWorld):
     def does(self, name, act):
         self.perform(name, act(self.now, self.entropy()))
 
-    def serve(self, name=HOME, writers=0):
+    def serve(self, name=HOME, writers=0, host=""):
         taker = CallTaker(
             self.roster,
             self.roster_digest,
             self.seats[name].identity,
             self.entropy()[:16],
-            ServiceOffer(writers, self.now.wall_ms),
+            ServiceOffer(writers, self.now.wall_ms, host),
         )
         self.services.append((name, taker))
         taker.connected(self.key("relay"))
@@ -386,3 +387,20 @@ def test_only_its_owner_turns_a_device_to_another_client(world, tmp_path):
             serving_client(datadir, roster)
     choose_client(datadir, WEB)
     assert [serving_client(datadir, roster) for roster in rosters] == [WEB, WEB]
+
+
+def test_a_writer_that_has_stopped_answering_is_named_until_the_first_device_is_back(world, router):
+    def advice():
+        reply = reply_of(partial(router.call, world.question(CONFIRM)))
+        return str(relay_failure(reply.state, HOME, world.roster, reply.host))
+
+    world.serve(writers=2, host="office")
+    world.serve(writers=1, host="former")
+    world.services.clear()
+    router.local = WEB
+    for _ in range(3):  # also once the offers are gone
+        assert "the wallet service on office; run `assent run` there, or if" in advice()
+    router.local = HOME
+    assert router.call(world.question()) == b"local"
+    router.local = WEB
+    assert "on node0; run `assent run` there or on a standby that has taken over" in advice()

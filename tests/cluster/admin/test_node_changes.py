@@ -116,7 +116,7 @@ def test_a_successor_is_not_taken_to_have_its_predecessors_policy(unchanged):
     edits = unchanged.node_edits("node0", unchanged.new_node("new1", replaces="node1"), node1=Exit.STOLEN)
     roster_store = unchanged.roster_store("node0")
     [effect] = effects(roster_store, edits, known(OPEN), now_ms=unchanged.now.wall_ms)
-    assert "the policy of node1 is not known" in effect.assumed
+    assert "policy of node1 is unverified" in effect.assumed
     change = node_change(roster_store, edits)
     assert change.keys[0].before == ("node0", "node1 (old)", "node2")
     assert (

@@ -174,7 +174,7 @@ def test_the_overview_shows_what_a_change_of_members_changes():
 def test_the_overview_computes_no_theft_from_unknown_policies():
     found = overview(wallet(written(), written(), None), now_ms=NOW_MS)
     assert not found.thefts
-    assert "the policy of c is not known" in found.lines()[-1]
+    assert "the policy of c is unverified" in found.lines()[-1]
 
 
 def test_conditions_on_the_chain_and_the_day_lock_nothing():

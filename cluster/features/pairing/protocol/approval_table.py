@@ -163,10 +163,10 @@ def _wait(tier: Tier) -> Wait | None:
 
 
 def _common_wait(demands: Mapping[str, _Demand | None], threshold: int) -> Wait | None:
-    """Return the wait on which some member of every possible quorum insists, if a node can be left out at all."""
+    """Return the wait on which some member of every possible quorum insists, unless all of several must sign."""
     waits = [demand.wait for demand in demands.values() if demand is not None]
     unavoidable = (wait for wait in waits if wait and len(waits) - waits.count(wait) < threshold)
-    return next(unavoidable, None) if len(waits) > threshold else None
+    return next(unavoidable, None) if len(waits) > threshold or len(demands) == 1 else None
 
 
 def _common(demands: Sequence[Roles]) -> Roles:

@@ -25,7 +25,7 @@ from assent._device.directory.setup_progress import (
 from assent._device.joining import join
 from assent._device.joining.device import Device
 from assent._device.joining.driver import Driver, begin_pairing
-from assent._device.joining.events import RepeatedAttempts
+from assent._device.joining.events import InvitationReused, RepeatedAttempts
 from assent._device.joining.second_coordinator import CoordinatorOffer
 from assent.cli.joining.status import awaited
 from assent.events import ignore
@@ -117,8 +117,11 @@ def test_a_new_invitation_replaces_an_approved_one_only_once_its_server_answers(
         return lambda to, socks: nullcontext(connection(receive if to == invitation else silent))
 
     monkeypatch.setattr(join, "connect", serving(silent))
-    with pytest.raises(PeerError):
+    with pytest.raises(PeerError, match="if it shows a new invitation"):
         join.join_wallet(options, owner, ignore)
+    events = []
+    join._find_pairing(join.JoinOptions(options.root, options.network), owner, events.append)
+    assert events == [InvitationReused(Invitation.read(progress.invitation).where)]
     assert load_progress(phone.datadir, "node", Progress) == progress
     monkeypatch.setattr(join, "connect", serving(restarted))
     with pytest.raises(PairingOver):
