@@ -10,7 +10,8 @@ const env = { HOME: "/home/pyodide", PYTHONHASHSEED: "0", PYTHONNODEBUGRANGES: "
 export async function interpreter({ npm, library, page, mounted = {} }) {
   const from = (file) => import(pathToFileURL(path.resolve(npm, file)).href);
   const { loadPyodide } = await from("pyodide/pyodide.mjs");
-  const { default: initWally } = await from("wallycore/libwally_wasm/wallycore.js");
+  const { default: wally } = await from("wallycore/libwally_wasm/wallycore.js");
+  const initWally = () => wally(page ? { wasmBinary: fs.readFileSync(path.join(page, "wally/wallycore.wasm")) } : {});
   const options = { env, ...(page && { stdLibURL: path.resolve(page, "pyodide/python_stdlib.zip") }) };
   const archive = page && fs.readFileSync(path.join(page, "assent.zip"));
   const python = await begin({ loadPyodide, initWally, options, library: fs.readFileSync(library), archive });

@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 from assent._client.backups.leaving_files import script_sha256
 from cluster.features.pairing.protocol.set_ups import READY_NAMES
 from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
+from phone.build.wally import without_tables
 
 OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy", "assent_migrations")
 QUORUM_RULE = ("__init__.py", "group.py", "values.py")
@@ -35,7 +36,6 @@ PURE = (
 """The pure Python dependencies, copied from the environment that requirements-dev.lock installed."""
 
 PYODIDE = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm")
-WALLY = ("wallycore.js", "wallycore.wasm")
 QR = ("index.js", "decode.js")
 PACKERS = ("pack.py", "unpack.py", "pack.mjs", "interpreter.mjs")
 SERVICE_WORKER = "sw.js"
@@ -56,8 +56,11 @@ def build(inputs: Inputs, library: Path, page: Path) -> str:
         (staging / "wally").mkdir()
         for file in PYODIDE:
             shutil.copyfile(inputs.npm / "pyodide" / file, staging / "pyodide" / file)
-        for file in WALLY:
-            shutil.copyfile(inputs.npm / "wallycore" / "libwally_wasm" / file, staging / "wally" / file)
+        wally = inputs.npm / "wallycore" / "libwally_wasm"
+        shutil.copyfile(wally / "wallycore.js", staging / "wally" / "wallycore.js")
+        (staging / "wally" / "wallycore.wasm").write_bytes(
+            without_tables((wally / "wallycore.wasm").read_bytes())
+        )
         (staging / "qr").mkdir()
         for file in QR:
             shutil.copyfile(inputs.npm / "qr" / file, staging / "qr" / file)

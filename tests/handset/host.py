@@ -13,12 +13,13 @@ from assent._device.phone.page_files import page_folder, publish_page
 
 
 class Host(ThreadingHTTPServer):
-    """The web server. While `is_off` is set, it drops every connection."""
+    """The web server. While `is_off` is set, it drops every connection. `sent` has the size of each body."""
 
     request_queue_size = 64
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.release, self.is_off = folder, publish_page(page_folder(), folder)[0], False
+        self.sent: list[int] = []
         super().__init__(("127.0.0.1", 0), partial(_Quiet, directory=str(folder)))
         self.where = f"localhost:{self.server_port}"
         self.url = f"http://{self.where}/"
@@ -47,5 +48,10 @@ class Host(ThreadingHTTPServer):
 
 
 class _Quiet(SimpleHTTPRequestHandler):
+    def copyfile(self, source, outputfile) -> None:
+        body = source.read()
+        self.server.sent.append(len(body))
+        outputfile.write(body)
+
     def log_message(self, *_) -> None:
         pass

@@ -20,6 +20,12 @@ NOTIFICATION = """new Promise((done) => setInterval(async () => {
 }, 100))"""
 
 
+def test_the_first_download_is_below_9_mb(browser, host):
+    with closing(browser.phone(host.url)) as phone:
+        phone.sees("Set up this phone")
+    assert (host.folder / "assent.zip.gz").stat().st_size < sum(host.sent) < 9_000_000
+
+
 def test_a_release_with_one_altered_byte_does_not_start(browser, host):
     data = bytearray((host.folder / "libassent.wasm").read_bytes())
     data[-1] ^= 1
