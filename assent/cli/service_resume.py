@@ -105,7 +105,8 @@ def _resume(call: Call, wallet: str, next_index: int | None, given: Decisions, *
         call.output.talk(_WARNING, Level.WARNING)
         return not asks or confirmed_by_user("Will no program repeat an earlier key? Type yes")
 
-    return resume_programs(call.output.report, client_datadir(call), wallet, next_index, confirm, decide)
+    datadir = client_datadir(call)
+    return resume_programs(call.output.report, datadir, wallet, next_index, confirm, decide, call.unlock)
 
 
 def _with_txid(text: str) -> tuple[str, str]:

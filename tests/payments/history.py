@@ -341,7 +341,9 @@ class History:
         with self._process(who, GOOD) as wallet:
             wallet.sync()
             with wallet.ledger.locked():
-                resumed = resuming._store(wallet, 0, Decided(wallet.ledger, Decisions(pay_unmatched=True)))
+                decided = Decided(wallet.ledger, Decisions(pay_unmatched=True))
+                authority = Authority.of(self.computers[who].session, wallet.ledger.wallet_id)
+                resumed = resuming._store(wallet, 0, decided, authority)
             assert not resumed.undecided, "I7 a payment stays held, although the lost log had other payees"
         self.reached.add("held payment released")
         return True

@@ -10,10 +10,12 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from assent._client.hold.review import Doubts, UnrecordedSpend
-from assent._client.payment_state.doubts import called_paid, doubted_ids, owed_outputs
+from assent._client.payment_state.doubts import called_paid, doubted_ids, owed_outputs, pays_any
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.tagged_spends import can_be_mined, shown_for
+from assent._client.payments.authority import Authority
+from assent._client.payments.planning.batches import part_of_batch
 from assent._client.payments.repeats.repeats import find_named
 from assent._client.payments.wording import shown_txid
 from cluster.errors import UsageError
@@ -31,10 +33,14 @@ from policy.profile.wording import shown
 
 __all__ = ["Decided", "Decisions"]
 
+_SPLIT = "its owner has decided about its payments one by one"
+
 
 @dataclass(frozen=True, slots=True)
 class Decisions:
     """What the owner says about held payments, each of which is named by its id or key.
+
+    The members of a batch that was paid in parts are decided one by one, and the batch's id names them all.
 
     Attributes:
         paid: payments, each with the start of the txid that paid it. That may be empty if only one spend can have,
@@ -63,15 +69,15 @@ class Decided:
         self._undecided = {payment.id: payment for payment in self._doubts.matches}
         self.paid: dict[UnrecordedSpend, list[Payment]] = {}
         self.paid_invoices: list[Payment] = []
-        self.unpaid = [self._take(name) for name in decisions.unpaid]
+        self.unpaid = [payment for name in decisions.unpaid for payment in self._take(name)]
         for name, digits in decisions.paid:
             if not digits:
                 self._check_no_bad_txid(name)
-            payment = self._take(name)
-            if not digits and self._needs_no_spend(payment):
-                self.paid_invoices.append(payment)
-            else:
-                self.paid.setdefault(self._named_spend(payment, digits), []).append(payment)
+            for payment in self._take(name):
+                if not digits and self._needs_no_spend(payment):
+                    self.paid_invoices.append(payment)
+                else:
+                    self.paid.setdefault(self._named_spend(payment, digits), []).append(payment)
         if decisions.accept_matches:
             self._accept_matches()
         for payment in self.undecided if decisions.pay_unmatched else ():
@@ -88,21 +94,59 @@ class Decided:
         """The payments that stay held."""
         return list(self._undecided.values())
 
-    def records(self) -> list[Body]:
+    @property
+    def needs_authority(self) -> bool:
+        """True if new batches must be signed, for members that are left when others are decided."""
+        return any(self._split_batches().values())
+
+    def records(self, authority: Authority | None) -> list[Body]:
         """Return the records of the decisions. They also release the payments that a block has decided."""
         now_ms = self._ledger.now_ms()
-        kept = {*self._undecided, *(payment.id for payments in self.paid.values() for payment in payments)}
+        split = self._split_batches()
+        records: list[Body] = []
+        for batch, parts in split.items():  # before the old batch's release, so that they inherit its hold
+            for members in parts:
+                assert authority is not None
+                records += self._part_records(authority, batch, members, now_ms)
+        kept = {payment.batch_id or payment.id for payment in self.undecided} - {batch.id for batch in split}
+        kept.update(payment.id for payments in self.paid.values() for payment in payments)
         released = (payment_id for payment_id in doubted_ids(self._ledger.book) if payment_id not in kept)
-        records: list[Body] = [PaymentReleased(now_ms, payment_id, b"") for payment_id in released]
+        records += (PaymentReleased(now_ms, payment_id, b"") for payment_id in released)
         for spend, payments in self.paid.items():
             records += _paid_records(spend, payments, now_ms)
+        # Only now has each member left, so that this stop reaches none.
+        records += (StopRecord(now_ms, batch.id, b"", StopReason.WITHDRAW, _SPLIT) for batch in split)
         return [*records, *(called_paid(payment.id, now_ms) for payment in self.paid_invoices)]
 
-    def _take(self, name: str) -> Payment:
+    def _split_batches(self) -> dict[Payment, list[list[Payment]]]:
+        """Return the batches that cannot stay whole, each with its unpaid members and its undecided ones, if any."""
+        unpaid = set(self.unpaid)
+        split = {}
+        for batch, members in self._doubts.divided.items():
+            parts = [m for m in members if m in unpaid], [m for m in members if m.id in self._undecided]
+            if members not in parts:
+                split[batch] = [part for part in parts if part]
+        return split
+
+    def _part_records(
+        self, authority: Authority, batch: Payment, members: Sequence[Payment], now_ms: int
+    ) -> list[Body]:
+        part, queued = part_of_batch(authority, batch, members, now_ms)
+        records: list[Body] = [part, queued]
+        if batch.stop is not None:
+            records.append(replace(batch.stop, payment=part.id))
+        if members[0].id not in self._undecided:
+            records.append(PaymentReleased(now_ms, part.id, b""))
+        return records
+
+    def _take(self, name: str) -> list[Payment]:
         payment_id = find_named(self._ledger, name)
-        if payment_id not in self._undecided:
-            raise _invalid(f"payment {payment_id.hex()[:12]} {self._why_undecidable(payment_id)}")
-        return self._undecided.pop(payment_id)
+        divided = (members for batch, members in self._doubts.divided.items() if batch.id == payment_id)
+        ids = [member.id for members in divided for member in members] or [payment_id]
+        for taken_id in ids:
+            if taken_id not in self._undecided:
+                raise _invalid(f"payment {taken_id.hex()[:12]} {self._why_undecidable(taken_id)}")
+        return list(map(self._undecided.pop, ids))
 
     def _check_no_bad_txid(self, name: str) -> None:
         before, _, txid = name.rpartition("=")
@@ -121,7 +165,10 @@ class Decided:
             if held.id == payment_id:
                 return "is named twice"
             if payment_id in held.members:
-                return f"is held as a part of its batch, so name {held.short_id}"
+                return (
+                    f"is a part of batch {held.short_id}, so name that; its parts are decided one by one only if a "
+                    "listed spend pays just some of them, and a block has ruled out the batch's own transactions"
+                )
         state = self._ledger.state_of(payment_id)
         if (payment := state.payments.get(payment_id)) is None:
             return "is not held"
@@ -140,7 +187,9 @@ class Decided:
         """Raise unless a payment shares a coin with each spend that was signed for it and that can be mined."""
         book = self._ledger.book
         coins = set(payment.attempts[-1].record.inputs) if payment.attempts else set()
-        for spend in shown_for(book, payment.id) if payment.stop is None else ():
+        for spend in shown_for(book, payment.batch_id or payment.id) if payment.stop is None else ():
+            if payment.batch_id and not pays_any(spend.outputs, payment.record):
+                continue
             if coins.isdisjoint(spend.inputs) and can_be_mined(book, spend, FINAL_DEPTH):
                 raise _invalid(
                     f"{shown_txid(spend.txid)} was signed for payment {payment.short_id}, and is or can be mined; "
@@ -213,7 +262,7 @@ def _paid_records(spend: UnrecordedSpend, payments: Sequence[Payment], now_ms: i
     records: list[Body] = [PaymentReleased(now_ms, payment.id, imported.id) for payment in payments]
     if spend.missed_ms is None:  # it must stay listed for any equal payment that is still held
         records.append(MissedSpend(now_ms, spend.txid, spend.outputs, ()))
-    if spend.is_exactly(first):
+    if spend.is_exactly(first) and not first.batch_id:
         payer_id = first.id
         records += (StopRecord(now_ms, first.id, a.txid, StopReason.WITHDRAW, "") for a in first.attempts)
     else:

@@ -16,12 +16,14 @@ from assent._client.hold.deciding import Decided, Decisions
 from assent._client.hold.review import HoldReview, review_hold
 from assent._client.keeping import keep_all
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority
 from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.syncing.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from cluster.errors import Refused, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
+from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.lanes import is_reserve
 from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.own import ProgramsResumed
@@ -57,11 +59,13 @@ def resume_programs(
     name: str,
     next_index: int | None,
     confirm: Callable[[], bool],
-    decide: Callable[[HoldReview], Decisions] = lambda review: Decisions(),
+    decide: Callable[[HoldReview], Decisions],
+    unlock: Callable[[DataDir], Seed],
 ) -> Resumed:
     """Store that the addresses below `next_index` were handed out, and let programs go on. This can be repeated.
 
     `decide` asks the owner which held payments are paid, and `confirm` to accept that missed keys are forgotten.
+    `unlock` is called only if the rest of a batch needs a new one.
 
     Raises:
         Refused: the owner does not confirm.
@@ -83,16 +87,14 @@ def resume_programs(
         decisions = decide(review)
         if review.reason is not None and not confirm():
             raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
+        authority = None
+        if _checked(wallet, review, decisions).needs_authority:
+            authority = _authority(wallet, unlock(datadir))
         with wallet.ledger.locked():
-            if review_hold(wallet.ledger) != review:
-                raise StateError(
-                    "the list of spends and held payments has changed meanwhile; run this command again",
-                    code="concurrent-payment",
-                )
-            decided = Decided(wallet.ledger, decisions)
+            decided = _checked(wallet, review, decisions)
             if next_index is not None:
                 _start_reserve_lane(wallet, next_index)
-            resumed = _store(wallet, next_index or 0, decided)
+            resumed = _store(wallet, next_index or 0, decided, authority)
     keep_all(datadir)
     return resumed
 
@@ -104,6 +106,22 @@ def _caught_up(progress: Progress, datadir: DataDir, name: str) -> Iterator[Sync
         with synced_wallet(progress, datadir, known, party) as wallet:
             ask_for_missed(None, wallet)
             yield wallet
+
+
+def _checked(wallet: SyncedWallet, review: HoldReview, decisions: Decisions) -> Decided:
+    with wallet.ledger.locked():
+        if review_hold(wallet.ledger) != review:
+            raise StateError(
+                "the list of spends and held payments has changed meanwhile; run this command again",
+                code="concurrent-payment",
+            )
+        return Decided(wallet.ledger, decisions)
+
+
+def _authority(wallet: SyncedWallet, seed: Seed) -> Authority:
+    party = wallet.ledger.party
+    assert party is not None  # only a client has payments
+    return Authority(party.keys(seed).identity(), party.need_roster().cluster_id, wallet.ledger.wallet_id)
 
 
 def _check_index(wallet: SyncedWallet, next_index: int) -> None:
@@ -125,10 +143,10 @@ def _start_reserve_lane(wallet: SyncedWallet, next_index: int) -> None:
         start_lane(party, wallets_of_client(party).of_wallet(ledger.wallet_id), next_index, ledger.now_ms())
 
 
-def _store(wallet: SyncedWallet, next_index: int, decided: Decided) -> Resumed:
+def _store(wallet: SyncedWallet, next_index: int, decided: Decided, authority: Authority | None) -> Resumed:
     ledger, book = wallet.ledger, wallet.book
     skipped = [AddressRecord(ledger.now_ms(), next_index - 1)] if next_index else []
-    ledger.append([*skipped, *decided.records(), ProgramsResumed(ledger.now_ms())])
+    ledger.append([*skipped, *decided.records(authority), ProgramsResumed(ledger.now_ms())])
     refresh(ledger)
     with book.writing():
         book.scans.recheck_handed_out()

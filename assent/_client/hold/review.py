@@ -117,24 +117,49 @@ class UnrecordedSpend:
 
 
 class Doubts:
-    """A wallet's held payments, each with the spends that pay its payees or have its tag. Hold the client's lock."""
+    """A wallet's held payments, each with the spends that pay its payees or have its tag. Hold the client's lock.
+
+    A batch that may have been paid in parts is in `divided`, and its members take its place in `matches`.
+    """
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
         # A batch can be younger than the hold, but its members are not.
         oldest = {p: ledger.index.load((*p.members, p.id)[0]) or p for p in held_payments(ledger)}
         self.spends = list(_spends(ledger, min((p.number for p in oldest.values()), default=2**62)))
-        by_script: dict[bytes, list[UnrecordedSpend]] = {}
+        self._by_script: dict[bytes, list[UnrecordedSpend]] = {}
         for spend in self.spends:
             for script, _ in spend.outputs:
-                by_script.setdefault(script, []).append(spend)
+                self._by_script.setdefault(script, []).append(spend)
         self.matches: dict[Payment, list[UnrecordedSpend]] = {}
+        self.divided: dict[Payment, list[Payment]] = {}
         for payment, first in oldest.items():
-            near = dict.fromkeys(s for o in payment.record.outputs for s in by_script.get(o.script, ()))
-            alike = (s for s in near if s.is_news_for(first) and pays_any(s.outputs, payment.record))
             shown = {spend.txid for spend in shown_for(ledger.book, payment.id)}
             same_key = [s for s in self.spends if s.txid in shown] if shown else []
-            self.matches[payment] = list(dict.fromkeys([*alike, *same_key]))
+            spends = list(dict.fromkeys([*self._alike(payment, first), *same_key]))
+            if members := self._members_to_decide(payment, spends):
+                self.divided[payment] = members
+            else:
+                self.matches[payment] = spends
+            for member in members:
+                same_bill = (spend for spend in same_key if pays_any(spend.outputs, member.record))
+                self.matches[member] = list(dict.fromkeys([*self._alike(member, first), *same_bill]))
+
+    def _alike(self, payment: Payment, first: Payment) -> list[UnrecordedSpend]:
+        near = dict.fromkeys(s for o in payment.record.outputs for s in self._by_script.get(o.script, ()))
+        return [s for s in near if s.is_news_for(first) and pays_any(s.outputs, payment.record)]
+
+    def _members_to_decide(self, batch: Payment, spends: list[UnrecordedSpend]) -> list[Payment]:
+        """Return a batch's present members, if spends pay only parts of it and it cannot be mined itself."""
+        if not (batch.members and spends):
+            return []
+        state = self._ledger.state_of(batch.id)
+        line = state.line(state.payments[batch.id])
+        is_whole = any(spend.is_exactly(earlier) for spend in spends for earlier in line)
+        if is_whole or not all(state.graph.rivals(attempt.txid) for attempt in state.guards(line[0])):
+            return []
+        members = filter(None, map(self._ledger.index.load, batch.members))
+        return [member for member in members if member.batch_id == batch.id]
 
     def may_be_paid(self, payment: Payment) -> bool:
         """Return True unless nothing that is listed, and no channel, can have paid any part of a payment."""

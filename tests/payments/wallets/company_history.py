@@ -8,6 +8,7 @@ from payments.wallets.company_machines import CLIENTS
 from payments.wallets.company_oracle import CHAIN, CHANNEL, CompanyOracle, Proposal
 from payments.wallets.history import BILL_SATS, WalletsHistory, _address, _code
 from worlds.channel_members import HOST, OTHER
+from worlds.homely import PASS
 from worlds.paper_queue import script_of
 from worlds.suppliers import COOLDOWN_MS, HOUR_MS
 
@@ -109,7 +110,7 @@ class CompanyHistory(WalletsHistory):
             review = self._type("service", "resume", "--wallet", name, "--list")
             if review["reason"] or review["payments"]:
                 accept = [] if any(map(self._is_mismatched, review["payments"])) else ["--accept-matches"]
-                decide = "--next-index", "0", "--forget-keys", *accept, "--pay-unmatched"
+                decide = "--next-index", "0", "--forget-keys", *accept, "--pay-unmatched", *PASS
                 answer = self._type("service", "resume", "--wallet", name, *decide)
                 assert not _code(answer), "stuck: the owner cannot resume"
                 self._is_resumed = True

@@ -18,6 +18,7 @@ from assent._client.payment_state.model import Payment
 from assent._client.payment_state.queue import BatchGroup
 from assent._client.payments.authority import Authority
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import PaymentRecord, QueuedRecord
 from taproot.framing import MAX_OUTPUTS
 
 __all__ = [
@@ -26,6 +27,7 @@ __all__ = [
     "batch_without_payees",
     "form_batches",
     "is_batch_due",
+    "part_of_batch",
     "split_if_too_large",
 ]
 
@@ -111,6 +113,16 @@ def batch_without_payees(
     return _batch_of(authority, others, ledger.now_ms(), batch_id) if others else ()
 
 
+def part_of_batch(
+    authority: Authority, batch: Payment, members: Sequence[Payment], now_ms: int
+) -> tuple[PaymentRecord, QueuedRecord]:
+    """Return a batch of some members that replaces theirs. Raise StateError unless this client made them all."""
+    for payment in (batch, *members):
+        assert payment.queued is not None
+        authority.check(payment, payment.queued.record)
+    return _batch_of(authority, members, now_ms, batch.id)
+
+
 def _replaceable(ledger: Ledger, authority: Authority, batch_id: bytes) -> Payment | None:
     """Return a batch of several payments that is neither stopped nor signed, or None."""
     batch = ledger.index.load(batch_id)
@@ -149,7 +161,7 @@ def _parts(members: Sequence[Payment], size: int) -> Iterator[list[Payment]]:
 
 def _batch_of(
     authority: Authority, members: Sequence[Payment], now_ms: int, replaces: bytes
-) -> Sequence[Body]:
+) -> tuple[PaymentRecord, QueuedRecord]:
     first, batch_id = members[0], os.urandom(16)
     assert first.queued is not None
     payment = replace(
