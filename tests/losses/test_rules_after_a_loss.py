@@ -14,11 +14,13 @@ from losses.first_device import PAGE, STICK, replace_first_device, restore_first
 from losses.owners import DAY_S, HOUR_S, Owners, opened
 from losses.page import GUIDES
 from losses.restoring import recover, restore_device, restore_phone, wipe
-from losses.routines import pay_largest_without_signer
+from losses.routines import NEW_ADDRESS, await_question, pay_largest_without_signer
 from losses.set_ups import COMPANY, COUPLE, READY, SOLO_IN_HAND, TIERS_IN_HAND, Made, SetUp
 from losses.successors import replace_node
 from pages.typed_commands import typed
 from worlds.waiting import eventually
+
+from cluster.protocol.requests.subject import request_number
 
 Story = Callable[[Owners, str], None]
 HEADLINE: list[tuple[SetUp, str, Story]] = [
@@ -68,6 +70,16 @@ def test_a_loss_leaves_the_approvals_as_they_were(
         refill(owners, before)
         if (set_up, lost) == (TIERS_IN_HAND, "home"):
             pay_largest_without_signer(owners)
+
+
+def test_pay_shows_the_number_that_a_restored_first_device_asks_for(made, tmp_path_factory) -> None:
+    with opened(made(TIERS_IN_HAND), tmp_path_factory.mktemp("cell")) as owners:
+        restore_first_device(owners, "home")
+        paying = owners.begins(f"pay {NEW_ADDRESS} 0.001btc --fee 2sat/vB", "home")
+        request_id, number = paying.see(r"(?s)request (\w+).*?verification number: (\d{6})").groups()
+        await_question(owners, "home", request_id)
+        [request] = owners.looks("pending", "home")["pending"]
+        assert request["number"] and number == request_number(bytes.fromhex(request["id"]))
 
 
 def test_devices_that_are_given_another_policy_are_found_out(
