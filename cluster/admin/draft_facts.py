@@ -50,7 +50,8 @@ def spend_facts(
         {
             "to": payee_text(output.payee, spend.network),
             "amount_sats": output.amount_sats,
-            "is_first": not has_paid(output.payee),
+            "is_first": output.path is None and not has_paid(output.payee),
+            "is_own": output.path is not None,
         }
         for output in paid
     ]

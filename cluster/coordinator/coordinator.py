@@ -148,6 +148,7 @@ class Coordinator:
             self.people,
             self.heads,
             self._rebuilding,
+            self.running_freezes,
         )
         self._dealers = DealerChooser(self.roster_store, identity)
         self._lies = LieWatch(self.roster_store)

@@ -9,9 +9,11 @@ from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.relays import HeadForwarder
+from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.coordinator.signing import SigningHandler
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.freezes import RunningFreezes
 from cluster.protocol.messages.kinds import NO_ID, Kind, NodeStatus, OpenList, Status, StatusQuery
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.roster.roster import Roster
@@ -28,6 +30,7 @@ class QueryHandler:
     _people: PeopleHandler
     _heads: HeadForwarder
     _rebuilding: RebuildingHandler
+    _freezes: FreezeKeeper
 
     def answer(self, message: Message, role: str, turn: Turn) -> None:
         """Answer a query from a party with the role `person`, `client`, `viewer` or `receiver`."""
@@ -35,9 +38,10 @@ class QueryHandler:
         by_role.get(role, self._viewer_query)(message, turn)
 
     def _approver_query(self, message: Message, turn: Turn) -> None:
-        """Answer an approver's query about requests, wallets or which nodes are online."""
+        """Answer an approver's query about requests, wallets or how the nodes are and who has frozen them."""
         assert isinstance(message.body, StatusQuery)
         if message.body.want == "nodes" and message.header.request_id == NO_ID:
+            turn.reply(message, Kind.RUNNING_FREEZES, RunningFreezes(self._freezes.running(turn.now.wall_ms)))
             self._client_query(message, turn)
         else:
             self._people.query(message, turn)

@@ -35,6 +35,7 @@ from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.activity import Activity
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, open_inner
+from cluster.protocol.messages.freezes import RunningFreezes
 from cluster.protocol.messages.kinds import (
     NO_ID,
     ApproverReply,
@@ -58,6 +59,7 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.passed_freezes import PassedFreeze, verified_freezes
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.protocol.requests.policy_changes import ReadTexts
 from cluster.protocol.requests.subject import parse_request
@@ -109,6 +111,7 @@ class Person(Device):
         self.changes = PolicyChangeViews(self.board, read_texts)
         self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
         self.nodes: dict[bytes, NodeView] = {}
+        self.running_freezes: list[PassedFreeze] = []
         self._calls: dict[bytes, ServiceCall] = {}
         self.policy_search: PolicySearch | None = None
         self.board.watch([StatementKind.RECEIPT], self._receipted)
@@ -228,7 +231,7 @@ class Person(Device):
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
 
     def look_at_nodes(self, now: Now, entropy: bytes) -> Step:
-        """Ask which nodes are online. The answer arrives in `nodes`."""
+        """Ask which nodes are online. The answer arrives in `nodes` and `running_freezes`."""
         turn = self._turn(now, entropy)
         if self._greetings.has_greeted(self.coordinator):
             self._query("nodes", turn, self.coordinator)
@@ -431,6 +434,8 @@ class Person(Device):
                         None if node.beat is None else read_beat(node.beat, node.node, self.roster.cluster_id)
                     )
                     self.nodes[node.node] = NodeView(node.reach, beat=beat)
+            case RunningFreezes(freezes):
+                self.running_freezes = verified_freezes(freezes, self.roster)
             case WalletRelayReply() as relayed:
                 if request_id in self._calls:
                     self._calls[request_id].receive(sender, relayed)

@@ -114,6 +114,7 @@ async function pressed(made, act) {
     showFailure(error, place);
   } finally {
     for (const one of all) one.disabled = false;
+    if (document.activeElement === document.body) made.focus({ preventScroll: true }); // it lost that when it was disabled
     made.classList.remove("busy");
     place.removeAttribute("aria-busy");
     running.delete(made);

@@ -18,3 +18,19 @@ export function failure({ error, code = "", field, problem, limit_sats: limit })
   const text = key ? t(key, { limit: limit ? money(limit) : "", first: firstDevice(), text: plain(visible(error ?? "")) }) : withoutCommands(error);
   return new Failure(text || t("error.unknown"), { code, field, problem });
 }
+
+// After these errors nobody knows whether an act was carried out.
+const LOST = [
+  "outcome-unknown", "dashboard-stopped", "worker-stopped", "phone-locked", "storage-fault", "bug", "malformed-reply",
+  "control-connection-lost", "control-timeout", "first-device-unreachable", "coordinator-unreachable",
+];
+
+// Word an error by the action that failed, if the catalogue has a text for that, and return it. A draft moves no money.
+export function failedAt(action, error) {
+  const isLost = LOST.includes(error.code) && !action.startsWith("draft");
+  const key = `failed.${action.replace("draft-", "")}.${isLost ? "lost" : error.code}`;
+  return has(key) ? Object.assign(error, { message: t(key) }) : error;
+}
+
+// The action of an act of ACTS.md. Each way to approve may complete a signature.
+export const actionOf = (act, { request }) => (act === "hand-in" || request?.yes || request?.do === "lend" ? "approve" : act);

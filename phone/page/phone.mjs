@@ -1,5 +1,5 @@
 // The page's connection to the worker that runs the node. The worker's notifications arrive as events.
-import { failure } from "./errors.mjs";
+import { actionOf, failedAt, failure } from "./errors.mjs";
 import { hasWrongPin } from "./runtime/route.mjs";
 
 const addressIn = (link = "") => /#[jrd]=([^/]+)/.exec(link)?.[1];
@@ -28,8 +28,12 @@ export class Phone extends EventTarget {
     this.#fail("phone-locked");
   }
 
+  act(act, args = {}) {
+    return this.#call(act, args).catch((error) => { throw failedAt(actionOf(act, args), error); });
+  }
+
   // To the worker, a gateway with the wrong key looks like one that does not answer.
-  async act(act, args = {}) {
+  async #call(act, args) {
     try {
       const reply = await this.#post(act, args);
       if (act === "state") {

@@ -100,7 +100,7 @@ def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
     speeds = app.act("fees", **RENT)["speeds"]
     assert [speed["within"] for speed in speeds] == [2, 6, 144]
     assert speeds[0]["fee_sats"] > speeds[1]["fee_sats"] == draft["fee_sats"] > speeds[2]["fee_sats"]
-    assert draft["payments"] == [{"to": MINER, "amount_sats": 40_000, "is_first": True}]
+    assert draft["payments"] == [{"to": MINER, "amount_sats": 40_000, "is_first": True, "is_own": False}]
     assert draft["needs"] == {
         "nodes": 2, "others": ["node0", "node2"], "required": [], "people": [], "people_needed": 0, "own": "approve",
         "own_codes": [], "me": "node1", "tier": "any", "asks_owner": True,

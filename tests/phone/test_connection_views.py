@@ -129,7 +129,7 @@ def test_a_phone_that_another_device_has_frozen_says_until_when(handler, looked)
     at.worker.events.put({"event": "step"})
     at.phone.reads("“savings” is frozen on this device")
     day = at.phone.run("new Date(Date.now() + 72 * 3_600_000).getDate()")
-    assert str(day) in at.phone.text.partition("stays frozen until ")[2].partition("nobody can end")[0]
+    assert str(day) in at.phone.text.partition("froze this device until ")[2].partition("nobody can end")[0]
     looked(at.phone, "app-home-frozen-here")
 
 

@@ -329,7 +329,7 @@ def test_pressing_send_again_after_a_lost_answer_does_not_say_that_nothing_was_s
     at.phone.type("To", MINER)
     at.phone.press("Continue")
     at.phone.at("review")
-    for text in ("may have started", "out of date"):
+    for text in ("may have been sent", "out of date"):
         at.phone.press("Send")
         at.phone.reads(text)
         assert "look at the history" in at.phone.text and "nothing was sent" not in at.phone.text

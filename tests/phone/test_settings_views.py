@@ -69,6 +69,11 @@ def test_the_wallets_limit_stands_beside_this_devices_part_and_what_is_left(hand
     opens(phone, "Signed with this device")
     phone.reads("Fully signed")
     looked(phone, "signed-here")
+    phone.run("localStorage.hidden = 'yes'")
+    opens(phone, "Limits")
+    phone.reads("••••• left")
+    assert not re.search(r"\d sat", shown(phone))
+    looked(phone, "limits-hidden")
 
 
 def test_a_lower_limit_is_typed_into_a_field_and_holds_at_once(handler, looked):
@@ -357,7 +362,7 @@ def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, look
 
     at.worker.ask = as_treasurer
     opens(phone, "Freeze and recover")
-    phone.reads("You have not frozen it")
+    phone.reads("No device has reported lately")
     assert "on this device" not in phone.text
     looked(phone, "safety-treasurer")
     phone.press("Freeze on all devices")

@@ -245,3 +245,9 @@ def test_a_device_without_a_node_or_an_approver_proposes_no_payee(page):
     secret = page("prove", passphrase="correct horse")["secret"]
     assert page("payee-proposals") == {"proposals": [], "can_propose": False}
     assert page("propose-payee", to=BEN, name="Ben", secret=secret)["code"] == "not-in-dashboard"
+
+
+def test_a_draft_says_that_an_address_is_the_wallets_own(page, pocket):
+    drafts = [page("draft", to=to, amount="9000 sat") for to in (pocket("receive")["address"], BEN)]
+    marks = [(paid["is_own"], paid["is_first"]) for draft in drafts for paid in draft["payments"]]
+    assert marks[0] == (True, False) and not marks[1][0]

@@ -114,7 +114,7 @@ def test_the_viewer_receives_and_cannot_send(company, pages):
     till.at("receive")
     company.btcd.give(till.run("document.querySelector('.address').textContent"), 2_000_000, 3)
     company.btcd.mine(1)
-    till.reload()
+    till.press("Overview")
     till.reads("Last payments")
     assert "Order 1041" in till.text
     confirms(till, "till")
@@ -249,6 +249,14 @@ def test_the_treasurer_freezes_and_locks(company, pages):
     anna.press("Overview")
     anna.reads("is frozen")
     look(anna, "frozen")
+    ben = pages("ben")
+    ben.at("locked")
+    confirms(ben, "ben")
+    ben.reads("Frozen by anna until about")
+    look(ben, "frozen-by-another")
+    ben.press("is frozen")
+    ben.reads("Frozen by anna until about")
+    look(ben, "frozen-by-another-details")
     anna.press("Lock")
     anna.at("locked")
     assert company.desk("anna")("holdings", wallet="savings")["code"] == "dashboard-locked"
@@ -269,4 +277,4 @@ def test_the_page_says_what_is_not_running(company, pages):
     terminal = company.desk("home").terminal
     terminal.type("", end="\x03")
     assert terminal.end() == 0
-    home.reads("The dashboard has stopped")
+    home.reads("The dashboard does not answer")

@@ -99,6 +99,25 @@ def test_two_days_later_it_is_paid_by_name_without_a_question(solo, opens):
     home.at("review")
     confirms(home, "home")
     home.sees("Sent, not confirmed yet")
+    solo.btcd.mine(1)
+
+
+def test_the_dialog_after_a_refusal_says_that_the_refusal_stands(solo, opens):
+    desk = solo.desk("home")
+    draft = desk("draft", wallet="savings", to=address("Stranger"), amount="1200000 sat")
+    desk("pay", spend=draft["spend"], secret=desk.secret())
+    laptop = opens("laptop", "Review")
+    laptop.at("approval")
+    laptop.press("Refuse")
+    laptop.reads("You have refused it")
+    assert "frees its coins" in laptop.text
+    look(laptop, "solo-refused")
+    laptop.press("Not now")
+    laptop.sees("You refused it")
+    laptop.press("Cancel payment")
+    laptop.at("cancel")
+    confirms(laptop, "laptop")
+    laptop.sees("Cancelled, not sent")
 
 
 def test_a_lower_limit_stays_in_view_while_another_device_keeps_the_old_one(opens):
@@ -108,6 +127,8 @@ def test_a_lower_limit_stays_in_view_while_another_device_keeps_the_old_one(open
     home.type("Largest payment", "50000")
     home.press("Review the change")
     home.sees("Propose these amounts?")
+    assert "Small payments: a payment up to" in home.text and "ocket-money" not in home.text
+    look(home, "solo-review-amounts")
     confirms(home, "home")
     home.sees("home proposes other amounts")
     for view in shows_on(home, "It still waits on “laptop”", "Overview", "Limits"):

@@ -97,7 +97,7 @@ def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_
         page.reads("May be out of date. Last read")
         page.reads("Treasurers: Approved by ann and ben")
         assert "Devices: 1 of 2 approvals · Approved by office · No approval yet from vault" in page.text
-        assert "Payments are frozen on vault" in page.text and "Updated" not in page.text
+        assert "Updated" not in page.text
         dates = "[...document.querySelectorAll('.dates span')].map((one) => one.textContent)"
         assert [len(text) > len("12:00 AM") for text in page.run(dates)] == [True] * 3
         if folder := os.environ.get("ASSENT_PICTURES"):
@@ -134,6 +134,8 @@ def test_500_requests_leave_the_balance_and_the_freeze_in_sight_and_all_can_be_r
             return {"reply": {verb: lists[verb][len(left_out) :], "left_out": left_out}}
         if verb == "members":
             return {"reply": {"changes": []}}
+        if verb == "status":
+            return {"reply": {"wallets": [{"name": "savings", "t": 1, "n": 1, "frozen_on": {"vault": True}}]}}
         return {"reply": HELD | {"payments": []}} if body["act"] == "holdings" else act(body)
 
     with served(under_a_backlog) as (server, browser):

@@ -30,6 +30,7 @@ def test_a_removal_needs_the_passphrase_and_says_if_no_device_listed_the_address
         confirms(page, who)
         page.sees(f"{who} removes a payee")
         page.reads("No device listed this address")
+        assert "may now show a warning" in page.text
         look(page, f"removed-{who}")
 
 

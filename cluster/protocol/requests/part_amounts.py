@@ -131,7 +131,7 @@ def amounts_in(tier: str, values: Mapping[str, str], shape: WalletShape | None) 
             per = values.get(f"{rule}.per", "")
             # Payments through channels have a part of their own, so no one figure is true of both kinds.
             fraction = None if shape is None or per == "kind" else _node_fraction(values, shape)
-            whose = "for all nodes together" if fraction is None else "at each node"
+            whose = "for all devices together" if fraction is None else "on each device"
             period = _period(values.get(f"{rule}.window", ""))
             words = f"{words}{_PER.get(per, '')} {period}, {whose}"
         label = f"{tier}{_GROUPS[path.partition('.')[0]]}: {words}" if tier else f"every tier: {words}"

@@ -6,7 +6,7 @@ import { t } from "../text.mjs";
 import { chosenDays, expiry, expiryChoice } from "../views/expiry.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
 import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
-import { claim, coinRows, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
+import { claim, coinRows, detailRows, feeRows, mark, totalRow, warnings } from "../views/spend.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
 import { table } from "./table.mjs";
 
@@ -67,7 +67,7 @@ function repeated(app, { earlier, order }) {
 
 const rowsOf = ({ rows, payments }) => table(COLUMNS, rows.map(({ line, name }, at) => [
   [name ? el("bdi", {}, visible(name)) : el("span", { class: "soft" }, t("desk.payees.unnamed")), el("small", {}, t("desk.batch.line", { line }))],
-  [address(payments[at].to), payments[at].is_first && el("small", { class: "first" }, t("spend.first"))],
+  [address(payments[at].to), mark(payments[at])],
   el("b", {}, money(payments[at].amount_sats)),
 ]));
 

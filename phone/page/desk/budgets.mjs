@@ -1,5 +1,4 @@
 // What is left of this device's part of each limit over time.
-import { hideable } from "../amounts.mjs";
 import { button, card, el } from "../dom.mjs";
 import { svg } from "../icons.mjs";
 import { t } from "../text.mjs";
@@ -9,7 +8,7 @@ import { asker, visible } from "../words.mjs";
 const MOST = 4;
 
 function item({ tier, limit, usage: { whose, left, exhausted } }) {
-  const shown = (number) => (["count", "recipients"].includes(limit.measure) ? quantity(limit, number) : hideable(number));
+  const shown = (number) => quantity({ ...limit, mayHide: true }, number);
   return el("li", { class: (exhausted || left < limit.part / 5) && "spent" },
     el("p", { class: "line" }, el("span", {}, tierTitle(tier.name)), el("small", {}, t(`desk.budget.${limit.measure}`, { period: periodOf(limit) }), whose && [" · ", el("bdi", {}, visible(asker(whose)))])),
     svg("svg", { viewBox: "0 0 100 1", preserveAspectRatio: "none", "aria-hidden": "true" }, svg("rect", { width: (100 * left) / Math.max(1, limit.part), height: 1 })),

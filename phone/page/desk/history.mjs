@@ -21,7 +21,7 @@ async function exportFile(app) {
 
 function results(app, found, turn) {
   const isFiltered = asked.query || asked.direction || asked.first || asked.last;
-  if (!found.count) return [el("p", { class: "empty" }, t(isFiltered ? "desk.history.no-match" : "desk.history.empty"))];
+  if (!found.count) return [el("p", { class: "empty" }, t(isFiltered ? "desk.history.no-match" : "history.empty"))];
   return [
     totals(totalsOf(found)),
     entryTable(app, app.wallet, found.entries, { hasBalance: true }),

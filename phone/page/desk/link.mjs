@@ -1,5 +1,5 @@
 // The page's connection to `assent ui`. It answers the same acts as the phone's worker.
-import { failure } from "../errors.mjs";
+import { actionOf, failedAt, failure } from "../errors.mjs";
 
 const ENDED = new Set(["session-ended", "link-used"]);
 
@@ -8,6 +8,8 @@ const MOST_ORDINARY = 5;
 const isUrgent = (act, { request }) => act === "lock" || ["freeze", "status"].includes(request?.do) || request?.yes === false;
 
 export class Link extends EventTarget {
+  // True while the latest request has had no answer.
+  isAway = false;
   #running = 0;
   #queued = [];
 
@@ -29,7 +31,7 @@ export class Link extends EventTarget {
       return (await (isUrgent(act, args) ? post() : this.#inTurn(post))).reply;
     } catch (error) {
       if (ENDED.has(error.code)) this.dispatchEvent(new CustomEvent("ended", { detail: error }));
-      throw error;
+      throw failedAt(actionOf(act, args), error);
     }
   }
 
@@ -53,6 +55,7 @@ export class Link extends EventTarget {
     const said = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) })
       .then((response) => response.json())
       .catch(() => ({ error: "", code: "dashboard-stopped" }));
+    this.isAway = said.code === "dashboard-stopped";
     if (said.error !== undefined) throw Object.assign(failure(said), { facts: said });
     return said;
   }

@@ -2,6 +2,7 @@
 import { App } from "../app.mjs";
 import { button, command, el, isActing, show } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { channelWallets } from "../views/channels.mjs";
 import { nodeRules } from "../views/node-rules.mjs";
 import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
 import { WALLET_VIEWS } from "../views/wallet-views.mjs";
@@ -20,6 +21,9 @@ import { payees } from "./payees.mjs";
 import { requests } from "./requests.mjs";
 
 const LOOK_EVERY_MS = 3_000;
+
+// The page must not wait for long: once the dashboard has stopped, another user of this computer can take its port.
+const MOST_MISSED = 3;
 
 // The views that fill the width, and those that put their first card beside the rest. Any other is one narrow column.
 const LAYOUTS = {
@@ -71,14 +75,15 @@ class DeskApp extends App {
 
   openPayment = (wallet, payment) => this.go("payment", { wallet, id: payment });
 
-  // The dialog is named after the button that opened it.
-  passkey() {
+  // Without `words` of its own, the dialog is named after the button that opened it.
+  passkey(words) {
     const shown = document.querySelector("main time[data-confirms]")?.dateTime;
-    return askPassphrase(this, document.querySelector("main button.busy")?.textContent ?? t("desk.passphrase.confirm"), shown && Date.parse(shown));
+    const title = document.querySelector("main button.busy")?.textContent ?? t("desk.passphrase.confirm");
+    return askPassphrase(this, words ?? { title }, shown && Date.parse(shown));
   }
 
-  async connect(purpose) {
-    await this.phone.act("live", { secret: await askPassphrase(this, purpose) });
+  async connect(title) {
+    await this.phone.act("live", { secret: await askPassphrase(this, { title }) });
     await this.look();
   }
 
@@ -101,22 +106,25 @@ class DeskApp extends App {
     }
   }
 
-  async #follow() {
+  async #follow(missed = 0) {
     await new Promise((resolve) => { setTimeout(resolve, LOOK_EVERY_MS); });
-    await this.look().catch((error) => error.code === "dashboard-stopped" && this.end(error));
-    if (!this.#hasEnded) this.#follow();
+    const error = await this.look().catch((failed) => failed), isMissed = error?.code === "dashboard-stopped";
+    if (isMissed) this.setConnection("down");
+    if (isMissed && missed === MOST_MISSED) this.end(error);
+    if (!this.#hasEnded) this.#follow(isMissed ? missed + 1 : 0);
   }
 
+  // A redraw that fails would replace the error of an action, which may say that money was sent.
   refresh() {
-    return this.#hasEnded ? undefined : super.refresh();
+    return this.#hasEnded || this.phone.isAway ? undefined : super.refresh();
   }
 
-  end({ code, message }) {
+  end({ message }) {
     this.#hasEnded = true;
     document.querySelector("dialog")?.close();
     document.querySelector("nav").replaceChildren();
     this.setConnection("down");
-    const next = el("p", {}, t(code === "dashboard-stopped" ? "desk.ended.start" : "desk.ended.link"));
+    const next = ["desk.ended.link", "desk.ended.unsure"].map((key) => el("p", {}, t(key)));
     show({ name: "ended", title: t("desk.ended"), lead: message, body: [next, command("assent ui")] });
   }
 
@@ -128,8 +136,15 @@ class DeskApp extends App {
     this.listen();
     new MutationObserver(() => { layOut(); if (!this.#hasEnded) drawNavigation(this); }).observe(document.body, { attributeFilter: ["data-view"] });
     await this.look();
-    if (this.condition.line !== "locked") await this.home();
+    if (this.condition.line !== "locked") await this.#reopen(window.history.state);
     this.#follow();
+  }
+
+  // After a reload, return to the same view, unless it has a draft, which may have been sent.
+  async #reopen(entry) {
+    if (!entry || entry.name === "locked" || entry.args.spend) return this.home();
+    if (this.wallet) await channelWallets(this, 30_000); // for the navigation
+    return this.go(entry.name, entry.args, { replace: true });
   }
 }
 

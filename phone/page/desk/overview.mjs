@@ -1,6 +1,6 @@
 // The overview: what needs attention and what waits, and then the balance over time, devices, budgets and the last payments.
 import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
-import { amount, banner, button, card, command, el, facts, icon, notice } from "../dom.mjs";
+import { amount, button, card, command, el, facts, icon, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { alarmBanner } from "../views/alarm.mjs";
 import { holdings, isKnown, leafWarnings, sums } from "../views/balance.mjs";
@@ -11,7 +11,7 @@ import { changeBanner, releaseNotice } from "../views/members.mjs";
 import { openProposals } from "../views/proposal.mjs";
 import { frozenBanner } from "../views/safety.mjs";
 import { STEP } from "../views/waiting.mjs";
-import { ago, firstDevice, moment, names, quoted, visible } from "../words.mjs";
+import { ago, firstDevice, moment } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
 import { devicesCard } from "./devices.mjs";
@@ -50,16 +50,6 @@ function faults(app, held) {
   return shown.length ? shown : old && notice("warn", isKnown(held) && [t("history.old"), " "], old);
 }
 
-// A treasurer's wallets show only its own freeze. Of another's it hears from the devices, which name no wallet.
-function frozen(app, status) {
-  const own = status.wallets.map((one) => frozenBanner(app, status, one)).filter(Boolean);
-  const devices = app.condition.devices.filter((one) => one.is_frozen).map(({ name }) => visible(name));
-  if (own.length || !devices.length || app.state.role !== "person") return own;
-  const others = app.condition.devices.filter((one) => !one.is_frozen).map(({ name }) => quoted(name));
-  const text = [t("desk.frozen.text"), others.length > 0 && t("home.frozen.unconfirmed", { names: names(others) })].filter(Boolean).join(" ");
-  return banner("frozen", t("desk.frozen", { names: names(devices) }), text, () => app.go("members"));
-}
-
 function spans(app) {
   const choose = (span) => () => { days = span; app.refresh(); };
   return el("div", { class: "spans", role: "group", "aria-label": t("desk.chart.span") }, SPANS.map((span) =>
@@ -69,7 +59,7 @@ function spans(app) {
 function picture({ points, fault }) {
   if (isHidden()) return el("p", { class: "empty" }, t("desk.chart.hidden"));
   if (!points) return el("p", { class: "empty" }, fault || t("desk.chart.loading"));
-  return points.length ? chart(points) : el("p", { class: "empty" }, t("desk.chart.empty"));
+  return points.length ? chart(points) : el("p", { class: "empty" }, t("history.empty"));
 }
 
 // The last try to read it may have failed, or the first device may have answered without the Bitcoin network.
@@ -128,7 +118,7 @@ export async function overview(app) {
         alarms.map((one) => alarmBanner(app, one)),
         releaseNotice(app, members),
         faults(app, held),
-        frozen(app, status),
+        status.wallets.map((one) => frozenBanner(app, status, one)),
         leafWarnings(held),
         backlog,
         [...pending, ...changes].filter((one) => one.kind !== "request" || (!backlog && one.wallet !== wallet)).map((one) => waitingBanner(app, one)),

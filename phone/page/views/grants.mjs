@@ -1,5 +1,5 @@
 // This device's grants: their list, and on a phone the form and the review of a new one. Python reads the terms.
-import { money } from "../amounts.mjs";
+import { hideable, money } from "../amounts.mjs";
 import { address, button, card, choice, el, facts, field, notice, typed } from "../dom.mjs";
 import { scan } from "../scan.mjs";
 import { locale, t } from "../text.mjs";
@@ -13,30 +13,30 @@ const lastDay = (untilMs) => t("grant.utc", { day: new Date(untilMs - 1).toLocal
 // A grant that limits only the sum has 2^31 - 1 payments, of which a device may have a part.
 const hasCount = (count) => count < 10_000_000;
 
-const allowed = (sats, count) => (hasCount(count) ? t("grant.allowed", { amount: money(sats), count }) : money(sats));
+const allowed = (sats, count, shown = money) => (hasCount(count) ? t("grant.allowed", { amount: shown(sats), count }) : shown(sats));
 
 function endRow({ expired, until_ms: untilMs }) {
   const isDay = untilMs % 86_400_000 === 0;
   return [t(isDay ? "grant.until" : "grant.ends"), expired ? t("grant.over") : (isDay ? lastDay : moment)(untilMs)];
 }
 
-const terms = (grant, ...more) => [
+const terms = (grant, shown, ...more) => [
   address(grant.to ?? `script:${grant.script}`),
   facts([
     [t("grant.wallet"), grant.wallet],
-    [t("grant.sum"), money(grant.sum_sats)],
-    [t("grant.fees"), grant.fees_sats ? t("grant.fees.added", { amount: money(grant.fees_sats) }) : t("grant.fees.included")],
+    [t("grant.sum"), shown(grant.sum_sats)],
+    [t("grant.fees"), grant.fees_sats ? t("grant.fees.added", { amount: shown(grant.fees_sats) }) : t("grant.fees.included")],
     [t("grant.payments"), hasCount(grant.payments) ? grouped(grant.payments) : t("grant.payments.any")],
     endRow(grant),
     [t("grant.signer"), grant.must_sign ? quoted(grant.must_sign) : t("grant.signer.any")],
-    grant.here?.sum_sats < grant.sum_sats && [t("limits.part"), allowed(grant.here.sum_sats, grant.here.payments)],
+    grant.here?.sum_sats < grant.sum_sats && [t("limits.part"), allowed(grant.here.sum_sats, grant.here.payments, shown)],
     ...more,
   ]),
 ];
 
 const grantCard = (app, grant) => card(
   el("p", {}, el("b", {}, t("grant.name", { id: short(grant.id) }))),
-  terms(grant, grant.here && !grant.expired && [t("grant.left"), allowed(grant.here.left_sats, grant.here.left_payments)]),
+  terms(grant, hideable, grant.here && !grant.expired && [t("grant.left"), allowed(grant.here.left_sats, grant.here.left_payments, hideable)]),
   button(t("grant.end"), async () => { await app.ask({ do: "end-grant", id: grant.id }); await app.again(); }, "no"));
 
 export const grantList = (app, wallet, grants) => (grants.length > 0 || app.has("new-grant")) && [
@@ -88,7 +88,7 @@ export function reviewGrant(app, { draft, texts }) {
     title: t("grant.review"),
     back: () => app.go("new-grant", texts, { replace: true }),
     body: [
-      card(terms(draft)),
+      card(terms(draft, money)),
       draft.is_additional && notice("warn", t("grant.additional")),
       draft.demands.length > 0 && notice("wait", draft.demands.map((line) => el("p", {}, sentence(`${line}.`)))),
       notice("info", t("grant.review.text")),

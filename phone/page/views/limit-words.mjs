@@ -1,14 +1,13 @@
 // The words for a tier and its limits, which the limits, their form and the review of a change share.
-import { money } from "../amounts.mjs";
+import { hideable, money } from "../amounts.mjs";
 import { el } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { grouped, length, names, visible } from "../words.mjs";
 
 // The tiers of the ready policies have titles. Any other name is the owner's own text.
-export function tierTitle(name) {
-  if (!name) return t("limits.every");
-  return has(`limits.tier.${name}`) ? t(`limits.tier.${name}`) : el("bdi", {}, visible(name));
-}
+export const tierName = (name) => (!name ? t("limits.every") : has(`limits.tier.${name}`) ? t(`limits.tier.${name}`) : visible(name));
+
+export const tierTitle = (name) => el("bdi", {}, tierName(name));
 
 export function periodOf({ period, window_ms: ms, per }) {
   const span = period === "rolling" ? t("limits.period.rolling", { length: length(ms) }) : t(`limits.period.${period}`);
@@ -21,9 +20,9 @@ export const labelOf = (limit) => t(`limits.measure.${limit.measure}`, limit.per
 export const figureOf = (limit) => limit.part ?? limit.limit;
 export const figureLabel = (limit) => (limit.part === null ? labelOf(limit) : t(`limits.part.${limit.measure}`, { period: periodOf(limit) }));
 
-export function quantity({ measure }, number) {
+export function quantity({ measure, mayHide }, number) {
   if (number === null) return t("limits.none");
-  return ["count", "recipients"].includes(measure) ? grouped(number) : money(number);
+  return ["count", "recipients"].includes(measure) ? grouped(number) : (mayHide ? hideable : money)(number);
 }
 
 export const approvers = (people) => Object.entries(people).map(([role, count]) =>

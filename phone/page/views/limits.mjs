@@ -78,6 +78,8 @@ export function upgradeCard(app, wallet, upgrades) {
     upgrades.map((one) => button(label(one), () => app.go("change", { wallet, text: one.text }), "quiet")));
 }
 
+const onlyReported = (tier) => ({ ...tier, limits: tier.limits.map((limit) => ({ ...limit, mayHide: true })) });
+
 export async function limits(app, { wallet }) {
   const [status, { grants }] = await Promise.all([app.ask({ do: "status" }), app.ask({ do: "grants" })]);
   if (!status.policies.some((one) => [wallet, null].includes(one.wallet))) {
@@ -85,7 +87,7 @@ export async function limits(app, { wallet }) {
   }
   const found = await app.ask({ do: "limits", wallet }), all = found.tiers.flatMap((tier) => tier.limits);
   const { upgrades } = await app.phone.act("upgrades", { wallet });
-  const own = grants.filter((one) => one.wallet === wallet), tiers = found.tiers.filter(isSet);
+  const own = grants.filter((one) => one.wallet === wallet), tiers = found.tiers.filter(isSet).map(onlyReported);
   return {
     title: t("limits.title"),
     lead: t(found.receive_only ? "limits.receive-only" : app.state.desk ? "limits.lead" : "limits.lead.phone", { wallet }),

@@ -4,7 +4,7 @@ import { button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, names, plain, quoted, visible } from "../words.mjs";
 import { destination } from "./destinations.mjs";
-import { tierTitle } from "./limit-words.mjs";
+import { tierName } from "./limit-words.mjs";
 import { claim } from "./spend.mjs";
 import { bullets, technical } from "./technical.mjs";
 
@@ -79,11 +79,14 @@ const figure = (sats, text) => (Number.isInteger(sats) ? money(sats) : plain(tex
 
 export const fromTo = (one) => t(one.is_raised ? "amounts.raised" : "amounts.lowered", { from: figure(one.old_sats, one.old), to: figure(one.new_sats, one.new) });
 
+// A node's line about an amount begins with the name of its tier, which every screen gives the same title.
+const titled = (line) => el("bdi", {}, technical(visible(line).replace(/^[a-z -]+(?=[:,])/, (tier) => tierName(tier === "every tier" ? "" : tier))));
+
 export const amountList = (amounts) => el("ul", { class: "list" }, amounts.map((one) => el("li", {},
-  el("p", { class: "soft" }, el("bdi", {}, technical(visible(one.label)))),
+  el("p", { class: "soft" }, titled(one.label)),
   el("p", { class: "from-to" }, fromTo(one)))));
 
-export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", el("bdi", {}, technical(visible(warning)))));
+export const warningList = (warnings = []) => warnings.map((warning) => notice("warn", titled(warning)));
 
 // The removals and lowerings that have ended a proposal, because its proposer did not know of them.
 export const unnamedStops = ({ unnamed = [] }) => unnamed.length > 0 &&
@@ -104,7 +107,7 @@ function nodeState(kind, { state, why, missing, takes_effect_at_ms: dueMs }) {
 export const onEachDevice = (matter) => card(
   el("h2", {}, t("proposed.devices")),
   facts(matter.nodes.map((one) => [visible(one.node), nodeState(matter.kind, one)])),
-  matter.tiers?.length > 0 && el("p", {}, t("payee.tiers", { names: names(matter.tiers.map((tier) => quoted(tierTitle(tier)))) })),
+  matter.tiers?.length > 0 && el("p", {}, t("payee.tiers", { names: names(matter.tiers.map((tier) => quoted(tierName(tier)))) })),
   details(atNodes(matter)));
 
 // When a phone asks its owner. After the cooldown they must read who has timed it.

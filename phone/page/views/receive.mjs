@@ -57,6 +57,7 @@ export async function receive(app, { wallet, taken, link }, isOld) {
         qr(link?.qr ?? found.qr, t("receive.qr", { address: found.address })),
         address(found.address)),
       link?.label && !link.is_label_stored && el("small", {}, t("receive.label-lost", { first: firstDevice() })),
+      el("small", {}, t("receive.wait")),
       copied,
     ],
     acts: [

@@ -1,5 +1,5 @@
 // The step between a refusal on another device and the passkey, and refusing a request, which can also withdraw its payment.
-import { button, card, el } from "../dom.mjs";
+import { button, card, el, succeeded } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { firstDevice } from "../words.mjs";
@@ -49,7 +49,9 @@ export async function refuse(app, request) {
   try {
     const draft = await draftCancel(app, request);
     if (!draft || draft.on_chain) return;
-    const { payment } = await app.phone.act("pay", { spend: draft.spend, secret: await app.passkey() });
+    const words = { title: t("refusing.done"), text: t("refusing.done.text"), no: t("refusing.later") };
+    if (!app.state.desk) succeeded(`${words.title} ${words.text}`); // a phone's own prompt takes no text
+    const { payment } = await app.phone.act("pay", { spend: draft.spend, secret: await app.passkey(words) });
     forgetPayment(payment);
     app.chores.reset();
   } catch {

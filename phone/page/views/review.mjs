@@ -1,6 +1,7 @@
 // The last screen before the passkey: the first device's draft as this device parsed it, its fee, and who must approve.
 import { fiat, money, price } from "../amounts.mjs";
 import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
+import { failedAt } from "../errors.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, length, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
@@ -19,8 +20,9 @@ import { nextEnd } from "./timeline.mjs";
 const SPEEDS = [2, 6, 144];
 
 // Confirm a draft, and show its payment.
-async function send(app, { spend, wallet }) {
-  const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() });
+async function send(app, { spend, wallet, on_chain: onChain, earlier_fee_sats: earlierFee }) {
+  const action = onChain !== undefined ? "cancel" : earlierFee !== undefined ? "bump" : "pay";
+  const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() }).catch((error) => { throw failedAt(action, error); });
   forgetPayment(payment);
   app.chores.reset();
   history.replaceState({ name: "home", args: {} }, ""); // going back must not offer this draft again

@@ -13,16 +13,21 @@ const issued = ({ frozen_everywhere: last }) => last && (last.age_ms ?? 0) < las
 const keepOpen = (app, wallet) => issued(wallet) && Object.keys(issued(wallet).taken ?? {}).length === 0 &&
   !(app.state.desk && app.state.role === "node") && t("safety.keep-open");
 
+// Return by name whether each other device's heartbeat calls a wallet frozen, or null if there is no recent one.
+function reported(status, wallet) {
+  const all = status.heads?.peers ?? [], peers = all.filter((peer) => all.length < wallet.n || !peer.policies || Object.hasOwn(peer.policies, wallet.name));
+  const isFrozen = (peer) => (peer.hidden || peer.heard_s === null ? null : Boolean(peer.frozen?.includes(wallet.name)));
+  return new Map(wallet.frozen_on ? Object.entries(wallet.frozen_on) : peers.map((peer) => [peer.name, isFrozen(peer)]));
+}
+
 // Return [name, is it known to be frozen, text] for each other device, from its receipt or else its heartbeat.
 function others(status, wallet) {
-  const { taken = {}, not_heard_of: silent = [], age_ms: age = 0 } = issued(wallet) || {};
-  const all = status.heads?.peers ?? [], peers = all.filter((peer) => all.length < wallet.n || !peer.policies || Object.hasOwn(peer.policies, wallet.name));
-  return [...new Set([...peers.map((peer) => peer.name), ...Object.keys(taken), ...silent])].sort().map((name) => {
-    const peer = peers.find((one) => one.name === name), isHeard = peer && !peer.hidden && peer.heard_s !== null;
+  const { taken = {}, not_heard_of: silent = [], age_ms: age = 0 } = issued(wallet) || {}, beats = reported(status, wallet);
+  return [...new Set([...beats.keys(), ...Object.keys(taken), ...silent])].sort().map((name) => {
     const receipt = Object.hasOwn(taken, name) && taken[name], left = receipt ? receipt.left_ms - age : 0;
     if (left > 0) return [name, true, t("safety.device.until", { length: remaining(left) })];
-    if (isHeard && peer.frozen?.includes(wallet.name)) return [name, true, t("safety.device.frozen")];
-    return [name, false, t(`safety.device.${silent.includes(name) ? "silent" : receipt || isHeard ? "open" : "unknown"}`)];
+    if (beats.get(name)) return [name, true, t("safety.device.frozen")];
+    return [name, false, t(`safety.device.${silent.includes(name) ? "silent" : receipt || beats.get(name) === false ? "open" : "unknown"}`)];
   });
 }
 
@@ -31,13 +36,18 @@ function freezeOf(status, wallet) {
   const devices = others(status, wallet);
   if (status.heads) devices.unshift([t("safety.this"), Boolean(wallet.frozen), t(wallet.frozen ? "safety.device.frozen" : "safety.device.open")]);
   const count = devices.filter(([, isFrozen]) => isFrozen).length;
-  return { devices, count, isBegun: count > 0 || Boolean(issued(wallet)), isBlocked: count > 0 && (wallet.blocks_signing ?? wallet.n - count < wallet.t) };
+  return { devices, count, isBegun: count > 0 || Boolean(issued(wallet)), isBlocked: count > 0 && (wallet.blocks_signing || wallet.n - count < wallet.t) };
 }
+
+// A treasurer knows how long a freeze was asked for, which a device's rules may shorten.
+const freezers = ({ frozen_by: holds = [], frozen_on: frozenOn }) => (frozenOn && holds.length === 0
+  ? [Object.values(frozenOn).includes(true) && t("safety.by.owners")]
+  : holds.map(({ who, left_ms: left }) => t(frozenOn ? "safety.by.asked" : "safety.by", { name: who, length: remaining(left), time: moment(Date.now() + left) })));
 
 const reasons = (wallet) => [
   wallet.frozen_by_owner && t("safety.own"),
   wallet.frozen_by_rule && t("safety.rule"),
-  ...(wallet.frozen_by ?? []).map(({ who, left_ms: left }) => t("safety.by", { name: who, length: remaining(left) })),
+  ...freezers(wallet),
   wallet.frozen && !wallet.frozen_by_owner && !wallet.frozen_by?.length && t("safety.held"),
 ].filter(Boolean);
 
@@ -65,7 +75,8 @@ const state = (app, wallet, { devices, isBlocked }) => [
 // How long this device's own freeze lasts. Its owner can end only the one that they began.
 function ownFreeze({ frozen_by: holds = [], frozen_by_owner: isByOwner }) {
   const left = Math.max(0, ...holds.map((hold) => hold.left_ms));
-  if (left > 0) return t(isByOwner ? "home.frozen.until-both" : "home.frozen.until", { time: moment(Date.now() + left) });
+  const by = names(holds.map((hold) => hold.who));
+  if (left > 0) return t(isByOwner ? "home.frozen.until-both" : "home.frozen.until", { names: by, time: moment(Date.now() + left) });
   return t(isByOwner ? "safety.own" : "safety.held");
 }
 
@@ -74,21 +85,24 @@ export function frozenBanner(app, status, wallet) {
   const { isBlocked, count, devices } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
   const unfrozen = devices.filter(([, isFrozen]) => !isFrozen).map(([name]) => (name === t("safety.this") ? app.state.name : name));
   const unconfirmed = unfrozen.length > 0 && t("home.frozen.unconfirmed", { names: names(unfrozen.map(quoted)) });
-  const text = [wallet.frozen && ownFreeze(wallet), t(`${key}.lead`), keepOpen(app, wallet) || unconfirmed].filter(Boolean).join(" ");
+  const text = [...(wallet.frozen ? [ownFreeze(wallet)] : freezers(wallet)), t(`${key}.lead`), keepOpen(app, wallet) || unconfirmed].filter(Boolean).join(" ");
   const title = t(count > 0 ? key : "frozen.title.partly", { wallet: wallet.name });
   return (count > 0 || keepOpen(app, wallet)) && banner(isBlocked ? "frozen" : "warn", title, text, () => app.go("safety"));
 }
 
+// A device that holds a share also freezes itself, and that has no end.
+const termsOf = (app) => [t("safety.everywhere.terms"), app.state.role === "node" && t("safety.everywhere.own")].filter(Boolean).join(" ");
+
 // The name "" means every wallet.
 const freeze = (app, name, ms) => async () => {
-  if (ms && !(await confirmed(t("safety.everywhere.ask"), t("safety.everywhere.terms"), t("safety.everywhere.yes")))) return;
+  if (ms && !(await confirmed(t("safety.everywhere.ask"), termsOf(app), t("safety.everywhere.yes")))) return;
   await app.ask({ do: "freeze", wallet: name, everywhere_ms: ms });
   await app.again();
 };
 
 function everywhere(app, wallets, name = "") {
   const wait = Math.min(...wallets.map(({ frozen_everywhere: last }) => (last ? ONCE_IN_MS - (last.age_ms ?? 0) : 0)));
-  const terms = el("p", { class: "soft" }, t("safety.everywhere.terms"));
+  const terms = el("p", { class: "soft" }, termsOf(app));
   if (wait <= 0) return [button(t("safety.everywhere"), freeze(app, name, FREEZE_MS), "wrong"), terms];
   return wallets.every(issued) ? terms : el("p", { class: "soft" }, t("safety.everywhere.used", { length: remaining(wait) }));
 }
@@ -103,10 +117,10 @@ function buttons(app, status, wallets, name = "") {
 }
 
 function walletCard(app, status, wallet) {
-  const found = freezeOf(status, wallet);
+  const found = freezeOf(status, wallet), isHeard = Object.values(wallet.frozen_on ?? {}).includes(false);
   return card(
     el("h2", {}, wallet.name),
-    found.isBegun ? state(app, wallet, found) : el("p", {}, t(status.heads ? "safety.open" : "safety.open.no-share")),
+    found.isBegun ? state(app, wallet, found) : el("p", {}, t(status.heads || isHeard ? "safety.open" : "safety.open.no-share")),
     status.wallets.length > 1 ? folded(t("safety.only", { wallet: wallet.name }), buttons(app, status, [wallet], wallet.name)) : buttons(app, status, [wallet]));
 }
 

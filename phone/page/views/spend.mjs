@@ -15,11 +15,11 @@ export const payeeTexts = (texts, words) => texts && [
   claim("spend.payee-link", texts.url),
 ];
 
-const rescueMark = () => el("p", { class: "first own" }, icon("check"), t("rescue.own"));
+const ownMark = (text) => el("p", { class: "first own" }, icon("check"), text);
 
 const firstTime = ({ is_first: isFirst, to }) => isFirst && el("p", { class: "first" }, icon("warn"), t({ node: "lightning.first", offer: "offer.first" }[to.split(":")[0]] ?? "spend.first"));
 
-const mark = (payee) => (payee.is_rescue ? rescueMark() : firstTime(payee));
+export const mark = (payee) => (payee.is_rescue ? ownMark(t("rescue.own")) : payee.is_own ? ownMark(t("review.own-address")) : firstTime(payee));
 
 // The amount and each payee. `about` stands between the amount and the address, or after a list.
 export function payees({ payments, sent_sats: sent }, about) {

@@ -104,6 +104,7 @@ class PhonePerson:
         if self._polled_ms is None or now_ms - self._polled_ms >= LOOK_EVERY_MS:
             self._polled_ms = now_ms
             await self.running.do(lambda now, entropy: self.person.look(None, now, entropy))
+            await self.running.do(self.person.look_at_nodes)
         return await self.running.tick()
 
     async def receive(self, message: bytes, *, is_other: bool = False) -> None:

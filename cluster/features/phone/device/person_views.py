@@ -20,6 +20,7 @@ from cluster.admin.request_details import (
 )
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import ListPending
+from cluster.admin.status_replies import Hold
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.admin.windows import in_hex, left_out
 from cluster.devices.person import Person
@@ -27,8 +28,9 @@ from cluster.devices.person_requests import RequestView, without_renewed
 from cluster.devices.replaced import approved_before
 from cluster.features.phone.device.own_freezes import OwnFreezes
 from cluster.features.phone.device.person_proposals import ApproverProposals
-from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.kinds import NO_ID, Decision
 from cluster.protocol.records.log import Record
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.wallets.wallet import Wallet
@@ -36,6 +38,8 @@ from policy.profile.lock_words import Present
 from policy.profile.spend_words import Unusual, describe
 
 __all__ = ["ApproverViews"]
+
+_BEAT_COUNTS_MS = 60_000 + CLOCK_SKEW_MS
 
 _ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
 
@@ -104,6 +108,30 @@ class ApproverViews:
         """Return the state of this approver's own freeze of a wallet."""
         return self.freezes.facts(self.person, wallet.wallet_id, self.now_ms)
 
+    def _reported_freezes(self, wallet: Wallet) -> dict[str, object]:
+        """Return whether each node's recent heartbeat calls a wallet frozen, and who has signed a running freeze.
+
+        A coordinator could pass on a freeze that the nodes refused, so none is named unless a node is frozen.
+        """
+        name_of = self.person.roster.name_of
+        frozen_on = {
+            name_of(member.identity): self._is_frozen(member.identity, wallet)
+            for member in wallet.charter.members
+        }
+        holds = [
+            Hold(name_of(freeze.header.sender), left_ms)
+            for freeze in self.person.running_freezes
+            if freeze.header.wallet_id in {NO_ID, wallet.wallet_id}
+            and (left_ms := freeze.left_ms(self.now_ms))
+        ]
+        return {"frozen_on": frozen_on, "frozen_by": to_builtins(holds) if any(frozen_on.values()) else []}
+
+    def _is_frozen(self, node: bytes, wallet: Wallet) -> bool | None:
+        view = self.person.nodes.get(node)
+        if view is None or view.beat is None or self.now_ms - view.beat.clock_ms > _BEAT_COUNTS_MS:
+            return None
+        return any(entry.frozen for entry in view.beat.wallets if entry.wallet_id == wallet.wallet_id)
+
     def unanswered(self) -> list[RequestView]:
         """Return the open requests that this approver has not answered, or must approve again."""
         return [view for view in self._open() if view.body is None or self.has_lapsed(view)]
@@ -122,7 +150,9 @@ class ApproverViews:
             "network": self.person.roster.network,
             "records": len(self.records),
             "wallets": [
-                to_builtins(wallet_facts(wallet, "complete")) | self.freeze_facts(wallet)
+                to_builtins(wallet_facts(wallet, "complete"))
+                | self.freeze_facts(wallet)
+                | self._reported_freezes(wallet)
                 for wallet in self.person.wallets.values()
             ],
             "pending": len(self.unanswered()),

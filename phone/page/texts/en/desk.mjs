@@ -34,8 +34,8 @@ export default {
   "desk.locked.lead": "Unlock it to see the wallet and the payments that wait for you. Unlocking approves nothing.",
   "desk.locked.unlock": "Unlock",
   "desk.ended": "This page is closed",
-  "desk.ended.start": "To go on, start the dashboard again in a terminal.",
   "desk.ended.link": "For a new link, press Enter in the terminal where the dashboard runs, or start it again.",
+  "desk.ended.unsure": "A payment that you confirmed may have been sent, so look at the history before you send it again.",
   "receive.unsafe": "Do not use this address. A stolen device still has a key share of this wallet. Receive into the wallet that replaces it.",
   "desk.removed": "This device has been removed from the wallet's members. Use another one.",
 
@@ -70,8 +70,6 @@ export default {
   "desk.balance.part": "{name}: {amount}",
   "desk.balance.age": "Updated {ago}",
   "desk.balance.old": "May be out of date. Last read: {time}",
-  "desk.frozen": "Payments are frozen on {names}",
-  "desk.frozen.text": "A frozen device signs no payment to others, whoever approves it.",
   "desk.chart.label": "Balance since {day}: from {opening} to {closing}. Lowest {least}, highest {most}.",
   "desk.chart.point": "{day}: {amount}",
   "desk.chart.span": "Period of the chart",
@@ -82,7 +80,6 @@ export default {
   "desk.chart.loading": "Reading the history…",
   "desk.chart.old": "The newest payments could not be read, so the chart and the lists leave them out.",
   "desk.chart.hidden": "The chart is hidden with the amounts.",
-  "desk.chart.empty": "No payments yet. Money that this wallet receives appears here.",
   "desk.month": "Last 30 days",
   "desk.all-history": "All history",
 
@@ -108,7 +105,6 @@ export default {
   "desk.sends-elsewhere.viewer": "This device only looks and receives. Payments and batches are started on {first}, or on another device that holds a key share.",
   "desk.send.to.hint": "Payee's name, address, invoice or offer",
   "desk.payee-count": { one: "{number} payee", other: "{number} payees" },
-
 
   "desk.payees.loading": "Reading the payees…",
   "desk.payees.unknown": "The payees are not known on this device.",
@@ -237,7 +233,6 @@ export default {
   "desk.history.range": "{first} to {last} of {count}",
   "desk.history.newer": "Newer",
   "desk.history.older": "Older",
-  "desk.history.empty": "No payments yet. Money that this wallet receives appears here.",
   "desk.history.no-match": "Nothing matches. Try fewer words or other dates.",
   "desk.history.export": "Export CSV",
   "desk.history.export.hint": "The export has every entry between the two dates, whatever you search for, so that its balance adds up. Choose “Not sent” to include those too.",
@@ -307,8 +302,8 @@ export default {
   "error.wrong-passphrase": "That is not this device's passphrase. Nothing was changed.",
   "error.passphrase-required": "That took too long, so nothing was changed. Try again.",
   "error.dashboard-locked": "The dashboard is locked. Unlock it and try again.",
-  "error.dashboard-stopped": "The dashboard has stopped. That does not affect your money.",
-  "error.session-ended": "This page needs a new link from the dashboard. That does not affect your money.",
+  "error.dashboard-stopped": "The dashboard does not answer.",
+  "error.session-ended": "This page needs a new link from the dashboard.",
   "error.link-used": "This link was used already, or is too old. Each link opens the dashboard once.",
   "error.not-in-dashboard": "The dashboard cannot do this on this device. Use the terminal.",
   "error.not-running": "Assent is not running on this computer. The overview says how to start it.",

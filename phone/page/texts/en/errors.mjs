@@ -1,4 +1,4 @@
-// Errors by their code, or by code and problem. {limit} is an amount, and {first} the first device's name.
+// Errors by their code, by code and problem, or by the action that failed. {limit} is an amount, and {first} the first device's name.
 export default {
   "error.unknown": "That did not work.",
   "error.worker-stopped": "The app has stopped. Close it and open it again.",
@@ -63,15 +63,22 @@ export default {
   "error.cannot-receive": "Your channels cannot receive a payment now. Try again later.",
   "error.invoice-being-paid": "The invoice is just being paid, so it cannot be cancelled.",
   "error.wallet-unsafe": "No invoice was created. A stolen device still has a key share of this wallet.",
-  "error.wallet-frozen": "This wallet is frozen, so nothing was sent. “Freeze and recover” in Settings shows who froze it, and until when.",
+  "error.wallet-frozen": "This wallet is frozen, so no new payment was started. “Freeze and recover” shows who froze it, and until when.",
   "error.stale-draft.refused": "Somebody has refused a payment to this payee, so nothing was started. Go back and review it again to see who.",
   "error.stale-draft": "This screen is out of date. If you confirmed it before, look at the history first. Otherwise go back and try again.",
-  "error.draft-mismatch": "Warning: {first} prepared a different payment than you asked for. Nothing was sent. It may be hacked, so freeze the wallet in Settings.",
-  "error.outcome-unknown": "There was no confirmation from {first}. The payment may have started, so look at the history before you send it again.",
+  "error.draft-mismatch": "Warning: {first} prepared a different transaction than you asked for, so this device rejected it. {first} may be hacked, so freeze the wallet in Settings.",
   "error.not-own-payment": "This payment was started on another device, and can only be changed there.",
   "error.no-unconfirmed-payment": "This payment has been confirmed or has ended, so it can no longer be changed.",
   "error.bump-unverified": "This device did not sign the payment, so it cannot check a higher fee. Speed it up on {first}.",
   "error.funding-not-replaceable": "This payment funds a Lightning channel, so it cannot be sped up or cancelled.",
   "error.already-paid": "This payment is paid already, so nothing was changed.",
   "error.too-many-payments": "Too many payments from this device are unfinished. Cancel some, or try again in an hour.",
+
+  "failed.pay.lost": "No answer came. The payment may have been sent, so look at the history before you send it again.",
+  "failed.approve.lost": "No answer came. Your approval may count, and a payment that waited for it may have been sent, so look at the history.",
+  "failed.bump.lost": "No answer came. The higher fee may have been sent, and the payment is on its way in any case, so look at the history.",
+  "failed.bump.wallet-frozen": "The fee cannot be raised while the wallet is frozen. The payment is still on its way, but you can try to cancel it.",
+  "failed.bump.insufficient-funds": "There is not enough for a higher fee. The payment is still on its way.",
+  "failed.cancel.lost": "No answer came. The cancellation may have been sent, but the payee may still be paid, so look at the history.",
+  "failed.cancel.insufficient-funds": "There is not enough for the fee of a cancellation. The payment is still on its way.",
 };

@@ -111,7 +111,7 @@ export default {
   "removal.effect": "Each device that removes it treats the address like any that is on no list. Adding it again takes the usual consents and wait.",
   "removal.confirm": "Remove from all devices",
   "removal.everywhere": "No device lists the payee any more.",
-  "removal.nowhere": "No device listed this address, so nothing changed. Check that it is the one you meant.",
+  "removal.nowhere": "No device listed this address, so no rule has changed, but a payment to it may now show a warning. Check that it is the one you meant.",
   "removal.missing": "It waits for the approval of {names}.",
   "removal.unconfirmed": "It may still be listed on {names}.",
   "removal.enough": "Every payment needs at least one device that does not list it.",

@@ -7,6 +7,7 @@ import pytest
 from worlds.policed import FRIENDS, PolicedWorld
 
 from cluster.features.phone.device.own_freezes import FREEZES, OwnFreezes
+from cluster.features.phone.device.person_views import ApproverViews
 from cluster.protocol.messages.codec import encode
 
 DAY_MS = 86_400_000
@@ -19,7 +20,7 @@ class Storage(SimpleNamespace):
 
 @pytest.fixture
 def world():
-    world = PolicedWorld(FRIENDS, people={"eva": ("security",)})
+    world = PolicedWorld(FRIENDS, people={"eva": ("security",), "ben": ("security",)})
     world.wallet_id = world.make_wallet().wallet_id
     world.perform("eva", world.person("eva").look(set(), world.now, world.entropy()))
     assert world.run(lambda: world.person("eva").wallets)
@@ -49,3 +50,24 @@ def test_receipts_that_were_stored_without_exceptions_are_read(world):
     assert OwnFreezes(Storage(things={FREEZES: stored})).facts(person, world.wallet_id, at_ms)[
         "blocks_signing"
     ]
+
+
+def test_an_approver_sees_who_else_froze_the_wallet_only_while_a_node_says_that_it_is_frozen(world):
+    eva = world.person("eva")
+
+    def shown():
+        views = ApproverViews(eva, [], None, OwnFreezes(Storage(things={})), world.now.wall_ms)
+        [wallet] = views.read({"do": "wallets"})["wallets"]
+        return set(wallet["frozen_on"].values()), wallet["frozen_by"]
+
+    def look():
+        world.run(ms=12_000)
+        world.perform("eva", eva.look_at_nodes(world.now, world.entropy()))
+        world.run(ms=500)
+        return shown()
+
+    assert look() == ({False}, [])
+    world.perform("ben", world.person("ben").freeze(None, DAY_MS, world.now, world.entropy())[1])
+    assert look() == ({True}, [{"who": "ben", "left_ms": DAY_MS}])
+    world.run(ms=200_000)
+    assert shown() == ({None}, [])
