@@ -24,6 +24,7 @@ from cluster.protocol.requests.wallet_payloads import (
     DraftBump,
     DraftCancel,
     DraftTransfer,
+    GetStanding,
     Payee,
     TakeAddress,
 )
@@ -227,9 +228,18 @@ def test_another_draft_than_the_one_typed_is_not_confirmed(partner, change, fail
     assert partner("payments")["payments"] == []
 
 
-def test_an_unanswered_confirmation_is_never_called_unpaid(partner):
-    partner.lies(ConfirmDraft, lambda wish: partner.counter(wish, "node0") and WalletRelayReply("timeout"))
-    assert partner(*RENT, fails=7)["outcome"] == "pending"
+@pytest.mark.parametrize(
+    ("kind", "reply"),
+    [
+        (ConfirmDraft, WalletRelayReply("timeout")),
+        (ConfirmDraft, AddressTaken(0)),
+        (GetStanding, WalletRelayReply("timeout")),
+    ],
+)
+def test_an_unanswered_confirmation_is_never_called_unpaid(partner, kind, reply):
+    partner.lies(kind, lambda wish: partner.counter(wish, "node0") and reply)
+    lost = partner(*RENT, fails=7)
+    assert lost["outcome"] == "pending" and "may have been sent" in lost["error"]["text"]
     partner.reply = partner.honest
     partner(*RENT)
     assert len(partner("payments")["payments"]) == 1

@@ -446,3 +446,11 @@ def test_a_wallet_that_could_never_read_the_chain_does_not_call_a_bill_unpaid(po
     monkeypatch.setattr("assent._client.syncing.state.connect_backends", unreachable)
     new_bill = ("pay", MINER, "33_333sat", "--fee", "2sat/vB", *NOW)  # other tests leave PAY open
     assert pocket(*new_bill, fails=9)["outcome"] is None
+
+
+@pytest.mark.parametrize("words", [("cancel",), ("bump", "--fee", "20sat/vB")])
+def test_a_replacement_that_a_freeze_stops_says_that_the_payment_is_on_its_way(pocket, words):
+    payment = pocket(*OTHER)["payment"]["id"]
+    pocket.fault = Refused("the wallet is frozen", code="policy-frozen")
+    reply = pocket(words[0], payment, *words[1:], fails=4)
+    assert "can still be mined" in reply["error"]["text"]

@@ -147,3 +147,9 @@ def test_each_stage_has_its_texts_and_one_tone(texts):
 
 def test_each_wait_for_oracles_has_its_advice(texts):
     assert {tag.replace("policy-chain-", "no-view.") for tag in CHAIN_TAGS} <= set(texts)
+
+
+def test_the_texts_use_an_owners_words(texts):
+    inner = re.compile(r"roster|epoch|lineage|anchor|quarantine", re.IGNORECASE)
+    everyday = (key for key in texts if not key.endswith(".command"))
+    assert [key for key in everyday if inner.search(" ".join(texts[key].values()))] == []

@@ -1,5 +1,5 @@
 # tier: all
-"""What the dashboard says when an action fails or is about to be taken, in Chromium, with fixed replies in place of a cluster."""
+"""What the dashboard says before an action and after one fails, in Chromium, with fixed replies."""
 
 import json
 import os

@@ -67,6 +67,8 @@ _LONGEST_PAUSE_S = 10.0
 _OVERRUN_S = 60.0
 """How long a command may wait past its deadline for the first verdicts and for evidence of the broadcast."""
 
+_NO_ANSWER = ("malformed-reply", "control-connection-lost", "control-timeout")
+
 _DRAFTS = 10
 """How often an unattended command drafts anew, because other payments changed the wallet in the meantime."""
 
@@ -149,12 +151,9 @@ class RelayedCommand:
         proof, self.may_be_stored = self.authorise(), True
         try:
             return self._ask(wish, kind, proof)[1]
-        except RelayError as error:
-            raise PeerError(
-                f"{error}; the first device may have accepted it, so see `assent payments` or repeat this command",
-                code=error.code,
-            ) from None
-        except ClusterError:
+        except ClusterError as error:
+            if isinstance(error, RelayError) or error.code in _NO_ANSWER:
+                raise _may_be_sent(error) from None
             self.may_be_stored = False
             raise
 
@@ -280,9 +279,9 @@ class RelayedCommand:
         while True:
             try:
                 standing = self._ask(wish, Standing)[1]
-            except RelayError:
+            except RelayError as error:
                 if time.monotonic() >= deadline:
-                    raise
+                    raise _may_be_sent(error) from None
                 status = None
             else:
                 if standing.result.payment.status != status:
@@ -335,6 +334,11 @@ class RelayedCommand:
     def _payment_id(self) -> str:
         assert self.payment is not None  # the instruction was accepted
         return self.payment.id
+
+
+def _may_be_sent(error: ClusterError) -> PeerError:
+    advice = "it may have been sent, so see `assent payments` or repeat this command"
+    return PeerError(f"{error}; {advice}", code=error.code)
 
 
 def already_started() -> UsageError:

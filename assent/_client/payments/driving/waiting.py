@@ -169,6 +169,8 @@ class Wait:
             )
         elif kind is PaymentKind.PAY and self.wallet.ledger.refused.bar_retry(state, payment):
             advice = frozen_coin_advice(is_link=bool(linked_hashes(self.wallet.book, payment.id)))
+        elif self.plan.role is not Role.PAY:
+            advice = "the original payment is unchanged, and can still be mined"
         else:
             return
         refusal.args = (f"{refusal}; {advice}",)

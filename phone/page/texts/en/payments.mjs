@@ -271,7 +271,7 @@ export default {
   "asked.always": "This device asks you about every payment.",
   "asked.lapsed": "Your earlier approval no longer counts.",
   "asked.locked": "Approve again: the key has locked since.",
-  "asked.people": "This device signs this payment only if treasurers approve.",
+  "asked.people": "Treasurers are asked about this payment.",
   "asked.other": "Your rules ask you about this payment.",
   "intent.own": "This device's rules demand a signed intent, which this app cannot make, so use a terminal on {first}.",
   "intent.refused": "No money has left your wallet. The rules demand a signed intent, which this app cannot make, so pay in a terminal on {first}.",
