@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from assent._client.datadir.store_use import NotKept, must_keep, uses_store
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "NotKept",
+    "UploadAlarm",
     "finish_uploads",
     "is_kept",
     "keep",
@@ -91,6 +92,26 @@ def finish_uploads(datadir: DataDir) -> None:
     """Give the uploads that `is_kept` has started a moment before the process ends. A failure is no error."""
     if exists(datadir.store_role_file):
         _uploader(datadir).finish()
+
+
+class UploadAlarm:
+    """Calls `wake` from the uploader's thread, once for each time that it was set."""
+
+    def __init__(self, datadir: DataDir, wake: Callable[[], object]) -> None:
+        self._datadir = datadir
+        self._wake = wake
+        self._listeners: list[Callable[[], None]] = []
+
+    def set(self) -> None:
+        """Have `wake` called when the next upload ends. Do this before asking `is_kept`, so that none is missed."""
+        self._listeners = _uploader(self._datadir).listeners
+        if self._ring not in self._listeners:
+            self._listeners.append(self._ring)
+
+    def _ring(self) -> None:
+        with suppress(ValueError):  # the uploader was replaced meanwhile
+            self._listeners.remove(self._ring)
+        self._wake()
 
 
 def _check_not_set_aside(party: Party) -> None:

@@ -23,11 +23,10 @@ from assent._client.datadir.stamps import file_stamp
 from assent._client.keeping import uses_store
 from assent._client.members.known import is_served
 from assent._client.members.roster_stores import catch_up, node_beside
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.device_access import coordinator_beside, record_gateway_access
 from assent.events import Progress
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.devices.call_taker import CallTaker, TakenCall
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir

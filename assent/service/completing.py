@@ -8,10 +8,10 @@ from threading import Thread
 from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.datadir.records import wallets_of_client
 from assent._client.new_wallets.wallet_import import complete_wallets, take_common_wallets
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent.events import Progress, ignore
-from assent.service.events import ServiceTrouble, WalletCompleted
-from assent.service.retrying import Retry
+from assent.service.events import WalletCompleted
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys

@@ -12,6 +12,7 @@ from threading import Lock
 
 from assent._client.addresses.lanes import stored_history
 from assent._client.members.roster_stores import barred_parties
+from assent._client.retrying import ServiceTrouble
 from assent._client.settings.device_access import record_gateway_access
 from assent._client.store_gate import StoreGate
 from assent.events import Progress
@@ -21,7 +22,6 @@ from assent.phone.lightning import InvoiceQuestion, answer_dashboard
 from assent.phone.reports import failed
 from assent.phone.store_waits import held_answer
 from assent.phone.wallet_service import PhoneWalletService
-from assent.service.events import ServiceTrouble
 from assent.service.kept_answers import HeldAnswer, once_kept
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, Refused, StateError, UsageError

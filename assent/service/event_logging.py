@@ -6,9 +6,10 @@ import time
 from collections import OrderedDict
 from threading import Lock
 
+from assent._client.retrying import ServiceTrouble
 from assent.events import Event, Level
 from assent.log import Log
-from assent.service.events import ServiceTrouble, StatusChanged
+from assent.service.events import StatusChanged
 
 __all__ = ["EventLog"]
 

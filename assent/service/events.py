@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from assent._client.bugs import describe_bug
 from assent.events import Event, Level
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
-from cluster.errors import ClusterError
 
-__all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged", "WalletCompleted"]
+__all__ = ["ChainChecked", "StatusChanged", "WalletCompleted"]
 
 
 class HoldChecked(Event, frozen=True):
@@ -104,24 +102,3 @@ class LoopOutStarted(Event, frozen=True):
     def describe(self) -> str:
         """Return its id, and why it was started."""
         return f"loop out {self.payment} was started, because the channels can receive too little"
-
-
-class ServiceTrouble(Event, frozen=True):
-    """A step has failed. `subject` names the payment, the wallet or the part of the service that it is about."""
-
-    level: ClassVar[Level] = Level.WARNING
-    subject: str
-    code: str
-    reason: str
-    payment: str = ""
-
-    @classmethod
-    def of(cls, subject: str, error: Exception, payment: str = "") -> ServiceTrouble:
-        """Describe an exception. The text of an unexpected one may hold a secret, so it is left out."""
-        if isinstance(error, ClusterError):
-            return cls(subject, error.code, str(error), payment)
-        return cls(subject, "bug", describe_bug(error), payment)
-
-    def describe(self) -> str:
-        """Return what failed and why."""
-        return f"{self.subject}: {self.reason} ({self.code})"

@@ -12,11 +12,11 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import has_unfinished_swaps
 from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.requests.activity import TimedQuestion
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import service_file
 from assent._client.syncing.state import SyncedWallet
-from assent.service.events import HoldChecked, ServiceTrouble
-from assent.service.retrying import Retry
+from assent.service.events import HoldChecked
 from cluster.errors import PeerError, Refused
 from cluster.io.presence import exists
 

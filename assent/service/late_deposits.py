@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from assent._client.datadir.records import wallets_of_client
+from assent._client.retrying import ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
-from assent.service.events import ServiceTrouble
 
 __all__ = ["LateDeposits", "late_deposit_advice"]
 

@@ -19,12 +19,12 @@ from assent._client.channels.results import Channel, ChannelPhase
 from assent._client.datadir.records import wallets_of_client
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.loop_out_config import LoopOutConfig
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import Progress, ignore
-from assent.service.events import LoopOutsChecked, LoopOutStarted, ServiceTrouble
-from assent.service.retrying import Retry
+from assent.service.events import LoopOutsChecked, LoopOutStarted
 from cluster.errors import ConfigError, Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened

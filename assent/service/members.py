@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.members.roster_stores import catch_up, known_members, node_beside, store_members_file
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import NotifyConfig, ServiceConfig
 from assent._client.status.node_alarms import alarm_text, is_often_brief, worth_telling
@@ -22,8 +23,6 @@ from assent.service.delivery.announcer import Announcement, Announcer, Outlook
 from assent.service.delivery.backlog import now_ms
 from assent.service.delivery.channels import Notice, publish, run_command
 from assent.service.delivery.posting import NotDelivered, Poster
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.news_requests import GetNews, News

@@ -9,13 +9,12 @@ from typing import TYPE_CHECKING
 
 from assent._client.datadir.file_watch import wake_log_watches
 from assent._client.deliveries.recorded import settle_webhooks
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.tokens.tokens import read_tokens
 from assent._device.monitoring.service_status import StoppedPart
 from assent.events import Progress
 from assent.service.delivery.destinations import start_deliveries
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened

@@ -7,12 +7,11 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.planning.batches import BatchLimit, form_batches, is_batch_due
 from assent._client.payments.programs.queued import draft_next, next_to_draft
 from assent._client.payments.repeats.other_clients import look_at_other_clients
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.syncing.state import SyncedWallet
-from assent.service.events import ServiceTrouble
 from assent.service.holding import HoldWatch
-from assent.service.retrying import Retry
 
 __all__ = ["QueueWorker"]
 

@@ -7,31 +7,26 @@ import os
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
 
 import zmq
 
 from assent._client.datadir.file_watch import wake_log_watches
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_stamp
+from assent._client.retrying import ServiceTrouble
 from assent._client.signing.closing import WithdrawalUnsent
-from assent._client.signing.errors import outcome_error
-from assent._client.signing.signing import RequestToSend, record_if_ended
-from assent._client.signing.verdicts import NodeVerdict, Verdicts, last_answers
+from assent._client.signing.followed_requests import FollowedRequests, RequestNews
+from assent._client.signing.signing import RequestToSend
 from assent.events import Progress
-from assent.service.events import ServiceTrouble
-from assent.service.held_requests import HeldRequests
 from assent.service.tasks import TaskThread
-from cluster.devices.client_views import ENDED, SigningView
 from cluster.devices.withdrawals import Withdrawals
-from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 
-__all__ = ["OpenRequests", "RequestNews"]
+__all__ = ["OpenRequests"]
 
 
 _LINGER_S = 30.0
@@ -45,18 +40,6 @@ _CHECK_EVERY_S = 1.0
 
 _ANNOUNCE_AFTER_S = 0.25
 """How long verdicts gather before they wake the workers. A signature is a record, and so wakes them at once."""
-
-
-@dataclass(frozen=True, slots=True)
-class RequestNews:
-    """The verdicts and replies on a request so far, and the error if the request has failed.
-
-    `last_answers` is set once the request is signed.
-    """
-
-    verdicts: tuple[NodeVerdict, ...]
-    error: ClusterError | None
-    last_answers: tuple[NodeVerdict, ...] = ()
 
 
 class OpenRequests:
@@ -108,7 +91,7 @@ class OpenRequests:
         """Return the news of each request of a wallet that is being followed, or of `only` this one, by request id."""
         if not self.is_connected:
             return {}
-        return self._call(lambda: {} if self._link is None else self._link.news(wallet_id, only))
+        return self._call(lambda: {} if self._link is None else self._link.followed.news(wallet_id, only))
 
     def forget(self, request_ids: Collection[bytes]) -> None:
         """Stop following requests. Those that have ended unsigned are recorded, so that nobody resumes them."""
@@ -186,13 +169,11 @@ class _Link:
             stack.callback(party.close)
             self._resources = stack.pop_all()
         self._client = self._connection.client
-        self._held = HeldRequests(progress, party, self._connection, wake)
+        self.followed = FollowedRequests(progress, party, self._connection, wake)
         self._closings: dict[Withdrawals, float] = {}
         self._used_at = self._reached_at = time.monotonic()
         self.is_reported_down = False
         self.other_releases: tuple[str, ...] = ()
-        self._news: dict[bytes, tuple[object, RequestNews]] = {}
-        """The news of each request as a worker last got it, with the `_facts` that it was made from."""
         self._check_at = 0.0
         self._announce_at = math.inf
 
@@ -212,12 +193,12 @@ class _Link:
         now_s = time.monotonic()
         self._check_at = now_s + _CHECK_EVERY_S
         self._closings = {c: until for c, until in self._closings.items() if c.awaited and now_s < until}
-        if self._client.signing or self._closings or self._held:
+        if self.followed or self._closings:
             self._used_at = now_s
         return now_s - self._used_at > _LINGER_S or file_stamp(self._datadir.config_file) != self._config
 
     def poll(self) -> None:
-        self._held.send_kept()
+        self.followed.send_due()
         self._connection.poll()
         for view in self._client.signing.values():
             view.resend_if_lost()
@@ -225,11 +206,11 @@ class _Link:
         self._announce_news()
 
     def send(self, requests: Sequence[RequestToSend]) -> None:
-        self._held.add(requests)
+        self.followed.add(requests)
         self.poll()
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
-        self._held.drop(request_ids)
+        self.followed.forget(request_ids)
         closing, step = self._client.send_closes(wallet_id, request_ids, now(), os.urandom(32))
         self._connection.send(step)
         self._closings[closing] = time.monotonic() + _WITHDRAWING_S
@@ -237,20 +218,8 @@ class _Link:
             self._progress(WithdrawalUnsent(closing.trouble))
         self.poll()
 
-    def news(self, wallet_id: bytes, only: bytes) -> dict[bytes, RequestNews]:
-        views = self._client.signing
-        held = (request_id for request_id in self._held.ids(wallet_id) if only in (b"", request_id))
-        return dict.fromkeys(held, RequestNews((), None)) | {
-            request_id: self._current_news(request_id)
-            for request_id in (views.keys() & {only} if only else views)
-            if views[request_id].subject.wallet.wallet_id == wallet_id
-        }
-
     def forget(self, request_ids: Collection[bytes]) -> None:
-        self._held.drop(request_ids)
-        for request_id in self._client.signing.keys() & request_ids:
-            record_if_ended(self._connection, self._client.signing[request_id])
-            del self._client.signing[request_id]
+        self.followed.forget(request_ids)
         self.poll()
 
     def disconnect(self) -> None:
@@ -262,32 +231,8 @@ class _Link:
             self._announce_at = min(self._announce_at, time.monotonic() + _ANNOUNCE_AFTER_S)
             return
         self._announce_at = math.inf
-        self._news = {key: known for key, known in self._news.items() if key in self._client.signing}
-        if any(map(self._has_changed, self._client.signing)):
+        if self.followed.has_news():
             wake_log_watches(self._datadir)
-
-    def _current_news(self, request_id: bytes) -> RequestNews:
-        if self._has_changed(request_id):
-            view = self._client.signing[request_id]
-            self._news[request_id] = self._facts(view), self._news_of(view)
-        return self._news[request_id][1]
-
-    def _has_changed(self, request_id: bytes) -> bool:
-        known = self._news.get(request_id)
-        return known is None or known[0] != self._facts(self._client.signing[request_id])
-
-    def _facts(self, view: SigningView) -> object:
-        """Return all that a request's news depends on. Working out who must still approve costs far more."""
-        nodes = [(key, node.reach, node.verdict) for key, node in view.nodes.items()]
-        votes = view.votes.replies(), view.votes.approvers(), view.votes.air_gap
-        return self._client.roster, view.state, view.codes, view.final, view.parts, nodes, votes
-
-    def _news_of(self, view: SigningView) -> RequestNews:
-        verdicts = Verdicts(self._client.roster)
-        verdicts.events(view)
-        has_failed = view.final is None and not view.parts and (view.state in ENDED or view.hopeless)
-        error = outcome_error(view, verdicts, "", heard=True, resume="") if has_failed else None
-        return RequestNews(verdicts.answers(), error, last_answers(self._client.roster, view))
 
     def _report_if_down(self) -> None:
         states = {link.state for link in self._connection.coordinators()}

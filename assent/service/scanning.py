@@ -13,8 +13,8 @@ from msgspec import ValidationError, convert
 from assent._client.backend.service_scan import ScanProgress, ScanRequest
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_stamp
+from assent._client.retrying import ServiceTrouble
 from assent.events import Progress
-from assent.service.events import ServiceTrouble
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.errors import UsageError
 from cluster.io.presence import exists

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from assent._client.datadir.file_watch import FileWatch, wake_log_watches
 from assent._client.datadir.store_use import former_stores_file
 from assent._client.keeping import may_drive, unlock_store
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Progress
 from assent.service.call_listener import CallListener
@@ -28,11 +29,9 @@ from assent.service.changes import LogWatch
 from assent.service.completing import start_completing
 from assent.service.devices import DeviceRequests
 from assent.service.driving import drive_wallet
-from assent.service.events import ServiceTrouble
 from assent.service.members import start_following
 from assent.service.optional_parts import OptionalParts
 from assent.service.requests import OpenRequests
-from assent.service.retrying import Retry
 from assent.service.scanning import Scanners
 from assent.service.service_socket import ServiceSocket
 from assent.service.status import StatusBoard

@@ -7,13 +7,12 @@ from contextlib import ExitStack, suppress
 from functools import partial
 
 from assent._client.keeping import may_drive, uses_store
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.settings.service_config import read_service_config
 from assent._client.stored_log.role import Role, read_role, standby_text
 from assent._client.takeover.starting import begin
 from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Event, Progress
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir

@@ -10,11 +10,10 @@ from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import log_stamp
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.commands.returned_stops import apply_returned_stops
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.stops.sending import exchange_stops, unsigned_stops
 from assent.events import Progress
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys

@@ -8,11 +8,10 @@ from contextlib import closing
 
 from assent._client.datadir.file_watch import FileWatch, wake_log_watches
 from assent._client.keeping import keep_all
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.stored_log.former import close_former
 from assent._device.monitoring.service_status import StoreContact
 from assent.events import Event, Progress
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import Keys
 

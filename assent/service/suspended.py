@@ -11,10 +11,9 @@ from assent._client.members.roster_stores import barred_parties, node_beside
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.errors import ClusterError
 from cluster.process.control_socket import process_at
 from cluster.protocol.records.payments import Origin, StopReason, StopRecord

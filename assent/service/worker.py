@@ -19,17 +19,17 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
 from assent._client.payments.driving.broadcasting import state_version
 from assent._client.payments.driving.driver import Driver
+from assent._client.payments.driving.rounds import Rounds
+from assent._client.payments.driving.signer import Signer
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
-from assent.service.events import ChainChecked, LoopOutsChecked, ServiceTrouble, StatusChanged
+from assent.service.events import ChainChecked, LoopOutsChecked, StatusChanged
 from assent.service.holding import HoldWatch
 from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
-from assent.service.retrying import Retry
-from assent.service.rounds import Rounds
-from assent.service.signer import ServiceSigner
 from assent.service.suspended import SuspendedDevices
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Network
@@ -60,13 +60,13 @@ class WalletWorker:
         self, client: ClientSession, wallet: SyncedWallet, requests: OpenRequests, settings: ServiceConfig
     ) -> None:
         self._client, self._datadir, self._wallet = client, client.party.datadir, wallet
-        self._signer = ServiceSigner(wallet, requests)
+        self._signer = Signer(wallet, requests)
         authority = Authority.of(client, wallet.ledger.wallet_id)
         self._driver = Driver(wallet, authority, self._signer, Tagger.of(client.keys))
         self._suspended = SuspendedDevices(client, wallet)
         self._hold = HoldWatch(client, wallet)
         self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit, self._hold)
-        self._rounds = Rounds(client, wallet, self._driver, self._signer, self._suspended)
+        self._rounds = Rounds(client, self._driver, lambda step: self._suspended.holds_back(step.payment))
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)
         self._loops: LoopDriver | None = None

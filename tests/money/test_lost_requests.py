@@ -72,7 +72,7 @@ def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypa
     for sats in range(1_000, 1_010):
         alone.signed(0, sats, by="client")
     clock = SimpleNamespace(monotonic=lambda: world.now.monotonic_ms / 1000)
-    for module in ("_client.requests.activity", "service.holding", "service.retrying"):
+    for module in ("_client.requests.activity", "service.holding", "_client.retrying"):
         monkeypatch.setattr(f"assent.{module}.time", clock, raising=False)
     monkeypatch.setattr("cluster.coordinator.activity.OWN_ENTRIES", 1)
     monkeypatch.setattr("assent.service.holding._NODE_WAIT_S", 0)
@@ -92,7 +92,7 @@ def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypa
 def test_a_coordinator_that_was_silent_at_the_start_is_asked_again(alone, monkeypatch):
     alone.signed(0, 1_000, by="client")
     monkeypatch.setattr("assent.service.holding._NODE_WAIT_S", 0)
-    monkeypatch.setattr("assent.service.retrying._FIRST_DELAY_S", 0)
+    monkeypatch.setattr("assent._client.retrying._FIRST_DELAY_S", 0)
     alone.world.hook = lambda envelope: [] if envelope.sender == "coord" else [envelope]
     with alone.opened() as (client, wallet):
         ledger, watch = wallet.ledger, HoldWatch(client, wallet)

@@ -11,7 +11,6 @@ from worlds.spends import RESCUE, STRANGER
 
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.driver import Driver
 from assent._client.payments.planning.plan import StalePlan
 from assent._client.signing import signing
 from assent.cli.commands import run
@@ -227,12 +226,14 @@ def test_a_waiting_bump_does_not_suggest_cancelling_the_payment(pocket):
 
 @pytest.mark.parametrize("is_elsewhere", [False, True])
 def test_a_broadcast_is_reported_once_whichever_process_makes_it(pocket, monkeypatch, is_elsewhere):
-    def advance(driver, payment_id, _):
-        driver.seek_signature(payment_id)
-        Broadcaster(replace(driver.wallet, progress=ignore)).broadcast(payment_id)
+    def elsewhere(wallet, **options):
+        return Broadcaster(replace(wallet, progress=ignore), **options)
 
     if is_elsewhere:
-        monkeypatch.setattr(Driver, "advance", advance)
+        monkeypatch.setattr("assent._client.payments.driving.rounds.Broadcaster", elsewhere)
+        monkeypatch.setattr(
+            Broadcaster, "reported", property(lambda _: set(), lambda *_: None), raising=False
+        )
     txid = pocket(*PAY)["txid"]
     assert pocket.said.count(f"broadcast: {txid}") == 1
     pocket(*PAY)

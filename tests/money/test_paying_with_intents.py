@@ -196,7 +196,7 @@ def test_a_displaced_payment_waits_for_a_new_intent_under_its_key(pocket, monkey
 
     def wait_for_owners():
         with monkeypatch.context() as patch:
-            patch.setattr("assent._client.payments.driving.requesting.CommandSigner.request", lambda *_: None)
+            patch.setattr("assent._client.payments.driving.signer.Signer.request", lambda *_: None)
             pocket(*pay, "--sign-intent", fails=5)
 
     displace(pocket, wait_for_owners)

@@ -147,7 +147,7 @@ def test_a_coordinator_that_claims_a_frozen_coin_cannot_lift_the_conflict_rule(m
 
     pocket, pay = make(rule=""), ("pay", MINER, "10_000sat", *NOW)
     with monkeypatch.context() as patch:
-        patch.setattr("assent._client.payments.driving.requesting.CommandSigner.request", refuse)
+        patch.setattr("assent._client.payments.driving.signer.Signer.request", refuse)
         pocket(*pay, "--key", "first", fails=4)
     pocket.node.confirm(pocket.node.tx([], [(pocket.own(1), 500_000)]))
     pocket(*pay, "--key", "second")

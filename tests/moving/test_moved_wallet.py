@@ -4,11 +4,11 @@ import pytest
 from moving.test_move_after_changes import MOVE, api_of
 
 from assent._client.addresses.addresses import hand_out_address
+from assent._client.retrying import ServiceTrouble
 from assent._client.settings.service_config import read_service_config
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import ignore
 from assent.service.driving import drive_wallet
-from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from cluster.errors import UsageError
 from cluster.process.party import unseal_seed

@@ -10,14 +10,10 @@ from types import SimpleNamespace
 
 from payments.coordinator import Connection, Coordinator
 from payments.stand_ins import CONFIG, MemoryStore
+from worlds.own_rounds import drive
 
 from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.payments.authority import Authority
-from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.driver import Driver
-from assent._client.payments.driving.requesting import CommandSigner
 from assent._client.session import ClientSession
-from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
@@ -148,17 +144,12 @@ class Computer:
     def serve(self, wallet: SyncedWallet) -> dict[bytes, str]:
         """Drive every payment once, newest first. Return the error code of each one that could not go on."""
         wallet.sync()
-        authority = Authority.of(self.session, wallet.ledger.wallet_id)
-        signer = CommandSigner(self.session, wallet, self._setting.clock.now_s)
-        driver = Driver(wallet, authority, signer, Tagger.of(self.session.keys))
-        broadcaster, errors = Broadcaster(wallet), {}
+        errors = {}
         for payment in reversed(list(wallet.ledger.state().holders())):
-            assert wallet.locks.take(payment.id)
             try:
-                driver.advance(payment.id, broadcaster)
+                drive(self.session, wallet, payment.id, self._setting.clock.now_s)
             except ClusterError as error:
                 errors[payment.id] = error.code
-            wallet.locks.release(payment.id)
         return errors
 
 

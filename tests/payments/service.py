@@ -10,13 +10,12 @@ import pytest
 from payments.computer import Computer
 
 from assent._client.payments.programs.queued import draft_next
+from assent._client.retrying import ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
-from assent._client.signing.signing import RequestToSend, record_if_ended
+from assent._client.signing.followed_requests import FollowedRequests, RequestNews
+from assent._client.signing.signing import RequestToSend
 from assent._client.syncing.state import SyncedWallet
-from assent.service.events import ServiceTrouble
-from assent.service.held_requests import HeldRequests
-from assent.service.requests import RequestNews, _Link
 from assent.service.worker import WalletWorker
 from cluster.devices.client_views import ENDED
 from cluster.errors import ClusterError
@@ -33,43 +32,42 @@ class Requests:
         self._coordinator, self._connection, self._on_answer = session.coordinator, session.line(), on_answer
         self._connection.roster = session.party.roster
         self._views = self._connection.signing
-        self._held = HeldRequests(self._on_sent, session.party, self._connection, lambda: None)
+        self._followed = FollowedRequests(self._on_sent, session.party, self._connection, lambda: None)
 
     def _on_sent(self, event) -> None:
         self._coordinator.on_request(self._views[event.request_id].subject)
 
     def send(self, requests: Sequence[RequestToSend]) -> None:
-        self._held.add(requests)
+        self._followed.add(requests)
         self.poll()
 
     def poll(self) -> bool:
         """Answer the open requests, and return True if that brings news."""
-        before = self.news(b""), [view.state for view in self._views.values()]
-        self._held.send_kept()
+        before = (
+            self.news(self._coordinator.setting.wallet.wallet_id),
+            [view.state for view in self._views.values()],
+        )
+        self._followed.send_due()
         for view in self._views.values() if self._coordinator.nodes != "unreachable" else ():
             if view.final is None and view.state not in ENDED:
                 self._on_answer(view.subject.spend.txid)
                 self._coordinator.judge(view.asked)
                 self._connection.answer(view)
-        after = self.news(b""), [view.state for view in self._views.values()]
+        after = (
+            self.news(self._coordinator.setting.wallet.wallet_id),
+            [view.state for view in self._views.values()],
+        )
         return repr(before) != repr(after)
 
     def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
-        self._held.drop(request_ids)
+        self.forget(request_ids)
         self._connection.send_closes(wallet_id, request_ids)
-        for request_id in request_ids:
-            self._views.pop(request_id, None)
 
     def news(self, wallet_id: bytes, only: bytes = b"") -> dict[bytes, RequestNews]:
-        link = SimpleNamespace(_client=self._connection)
-        held = dict.fromkeys(self._held.ids(wallet_id), RequestNews((), None))
-        return held | {request_id: _Link._news_of(link, view) for request_id, view in self._views.items()}
+        return self._followed.news(wallet_id, only)
 
     def forget(self, request_ids: Collection[bytes]) -> None:
-        self._held.drop(request_ids)
-        for request_id in sorted(self._views.keys() & request_ids):
-            record_if_ended(self._connection, self._views[request_id])
-            del self._views[request_id]
+        self._followed.forget(request_ids)
 
 
 class Service:
@@ -106,7 +104,9 @@ class Service:
                 "assent.service.worker.log_stamp", lambda _: self._computer.session.party.store.head
             )
             patch.setattr("assent.service.worker.ServiceTrouble", SimpleNamespace(of=self._trouble))
-            patch.setattr("assent.service.rounds.ServiceTrouble", SimpleNamespace(of=self._trouble))
+            patch.setattr(
+                "assent._client.payments.driving.rounds.ServiceTrouble", SimpleNamespace(of=self._trouble)
+            )
             patch.setattr("assent.service.queueing.draft_next", self._draft_next)
             yield
 

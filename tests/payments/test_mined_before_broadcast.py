@@ -14,7 +14,7 @@ def _crash(*_, **__):
 
 def _pay_without_sending(history, monkeypatch, *, again=False) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr(Broadcaster, "broadcast", _crash)
+        patch.setattr(Broadcaster, "_with_parents", _crash)
         history.pay(again=again)
 
 

@@ -35,7 +35,7 @@ def test_the_oracle_finds_a_missing_gate_of_requests(tmp_path, monkeypatch):
     history.store("down")
     history.work(rounds=3)
     history.back_up()
-    monkeypatch.setattr("assent.service.held_requests.is_kept", lambda *_: True)
+    monkeypatch.setattr("assent._client.signing.followed_requests.is_kept", lambda *_: True)
     with pytest.raises(AssertionError, match=r"^I10 an old copy"):
         history.restore()
 

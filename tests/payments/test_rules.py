@@ -251,8 +251,8 @@ def a_reservation_ends_with_its_payment(h):
     h.quiet_week()
 
 
-def _child_only(broadcaster, state, payment, attempt, *, is_own):
-    if (error := broadcaster._send(payment.id, attempt.txid, is_own=is_own)) is not None:
+def _child_only(broadcaster, state, payment, attempt):
+    if (error := broadcaster._send(payment.id, attempt.txid)) is not None:
         raise error
 
 

@@ -9,17 +9,15 @@ from itertools import count
 import pytest
 from payments.coordinator import Connection
 from payments.history import ASK
+from worlds.own_rounds import drive
 
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
-from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.driver import Driver
-from assent._client.payments.driving.requesting import CommandSigner
+from assent._client.payments.driving.rounds import Rounds
 from assent._client.payments.driving.steps import Steps
 from assent._client.payments.planning.plan import commit
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.signing.verdicts import NodeVerdict
-from assent._client.stops.tagging import Tagger
 from assent.cli.hints import with_hint
 from cluster.devices.client_views import NodeView
 from cluster.errors import ClusterError
@@ -70,14 +68,15 @@ class Scene:
         self.other.ledger.index.store_verdicts(plan.transaction.txid, verdicts, is_delayed=False)
 
     def sign(self, plan):
-        signer = CommandSigner(self.session, self.other, 0)
-        Driver(self.other, self.authority, signer, Tagger.of(self.session.keys)).seek_signature(
-            plan.payment.id
-        )
+        with self._patch.context() as patch:
+            patch.setattr(Rounds, "_broadcast", lambda *_: None)
+            is_held = plan.payment.id in self.other.locks._held
+            drive(self.session, self.other, plan.payment.id)
+        if is_held:
+            self.other.locks.take(plan.payment.id)
 
     def broadcast(self, plan):
-        Broadcaster(self.other).broadcast(plan.payment.id)
-        self.other.locks.close()
+        drive(self.session, self.other, plan.payment.id)
 
     def idle(self, seconds):
         yield from range(seconds // PAUSE_S)
@@ -271,7 +270,7 @@ def slow_nodes(scene, monkeypatch, *, approvals_s, signature_s):
         [view] = connection.signing.values()
         if view.state == StatusState.UNSENT:
             scene.history.coordinator.receive(view.asked)
-        for _ in range(timeout_s):
+        for _ in range(round(timeout_s)):
             scene.clock.sleep(1)
             decisions = [Decision.APPROVE if scene.elapsed_s >= at_s else None for at_s in approvals_s]
             keys = [member.identity for member in scene.session.party.roster.nodes]
@@ -291,8 +290,8 @@ def test_nodes_that_approve_late_get_time_to_sign(scene, monkeypatch):
     assert scene.pay(iter(())).outcome == "paid"
 
 
-@pytest.mark.parametrize(("approvals_s", "ends_s"), [((1, 2), 15), ((1, 12), 30)], ids=str)
-def test_nodes_that_approve_and_never_sign_end_the_command(scene, monkeypatch, approvals_s, ends_s):
+@pytest.mark.parametrize("approvals_s", [(1, 2), (1, 12)], ids=str)
+def test_nodes_that_approve_and_never_sign_end_the_command(scene, monkeypatch, approvals_s):
     slow_nodes(scene, monkeypatch, approvals_s=approvals_s, signature_s=LONGEST_S)
     assert scene.fails(iter(())).exit_code in (5, 6)
-    assert scene.elapsed_s == ends_s
+    assert scene.elapsed_s - approvals_s[-1] in (15, 16)

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from assent._client.retrying import Retry, ServiceTrouble
 from assent.service.event_logging import EventLog
-from assent.service.events import ServiceTrouble, StatusChanged
-from assent.service.retrying import Retry
+from assent.service.events import StatusChanged
 from chain.headers import Headers
 from cluster.errors import ChainError
 from cluster.io.storage.files import create_private

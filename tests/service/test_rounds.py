@@ -17,6 +17,7 @@ from assent._client.payment_state.refused_coins import Objection
 from assent._client.payments.driving.driver import Driver
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.programs.queued import draft_next
+from assent._client.signing.followed_requests import FollowedRequests
 from assent.service.requests import _Link
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
 from cluster.devices.client import Client
@@ -174,7 +175,7 @@ def test_waiting_payments_are_not_read_again_until_something_changes(make):
     pocket.submit(*map(submission, (1, 2, 3)))
     with pocket.serving():
         pocket.serve(10)
-        with spy(PaymentIndex, "load") as load, spy(_Link, "_news_of") as news:
+        with spy(PaymentIndex, "load") as load, spy(FollowedRequests, "_news_of") as news:
             pocket.serve(10)
         assert (load.call_count, news.call_count) == (0, 0)
         pocket.worker.step()
@@ -195,7 +196,7 @@ def test_after_a_restart_a_broadcast_does_not_wait_for_the_requests_to_be_resume
         assert pocket.serve(10, lambda: len(pocket.questions()) == 8)
         pocket.answer(pocket.questions()[-1])
         pocket.serve(3)
-    monkeypatch.setattr("assent.service.rounds._MOST_REQUESTS", 2)
+    monkeypatch.setattr("assent._client.payments.driving.rounds._MOST_REQUESTS", 2)
     with pocket.serving():
         pocket.worker.step()
     assert len(pocket.payees()) == 1

@@ -25,10 +25,10 @@ from worlds.stored_clients import Faults, standby_of, take_over, turn_on
 from assent._client.deliveries import webhook_backlog
 from assent._client.keeping import keep_all
 from assent._client.payment_state.event_log import Change, EventDeposit, EventLog, EventType
+from assent._client.retrying import ServiceTrouble
 from assent._client.settings.service_config import parse_service_config
 from assent._client.stored_log.uploader import forget_uploader
 from assent.service.delivery.destinations import Destination, destinations
-from assent.service.events import ServiceTrouble
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import opened

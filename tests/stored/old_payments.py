@@ -11,6 +11,7 @@ from pathlib import Path
 
 from stored.archives import unpack
 from worlds.homely import PASS
+from worlds.own_rounds import answer_requests
 from worlds.paper_money import PaperNode
 from worlds.ports import free_port
 
@@ -51,7 +52,7 @@ class OldClient:
         patch.setattr(time, "time_ns", lambda: real_ns() + self.shift_s * 10**9)
         patch.setattr(time, "time", lambda: time.time_ns() / 1e9)
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.node)
-        patch.setattr("assent._client.signing.signing.ask", self._ask)
+        answer_requests(patch, self._ask)
         patch.setattr(ClientSession, "line", _no_coordinator)
 
     def _stored_chain(self):

@@ -6,16 +6,12 @@ import os
 from contextlib import suppress
 
 from worlds.client_wallet import client_wallet
+from worlds.own_rounds import drive
 from worlds.paper_money import Pocket
 from worlds.phones import STRANGER
 
 from assent._client.datadir.records import wallets_of_client
-from assent._client.payments.authority import Authority
-from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.driver import Driver
-from assent._client.payments.driving.requesting import CommandSigner
 from assent._client.session import ClientSession
-from assent._client.stops.tagging import Tagger
 from assent.events import ignore
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
@@ -58,12 +54,6 @@ class Counter:
         with opened(self.datadir, "client") as party:
             client = ClientSession(ignore, party, self.world.keys["client"], wallets_of_client(party))
             with client_wallet(client, "") as wallet:
-                driver = Driver(
-                    wallet,
-                    Authority.of(client, wallet.ledger.wallet_id),
-                    CommandSigner(client, wallet, 0),
-                    Tagger.of(client.keys),
-                )
                 for payment in wallet.ledger.state().holders():
                     with suppress(ClusterError):
-                        driver.advance(payment.id, Broadcaster(wallet))
+                        drive(client, wallet, payment.id)

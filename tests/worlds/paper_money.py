@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from worlds.homely import PASS, Home
 from worlds.mempool_limits import cluster_limits
+from worlds.own_rounds import answer_requests
 from worlds.paper_chain import PaperChain
 from worlds.world import World
 
@@ -149,7 +150,7 @@ class Pocket:
         self.fault: Exception | None = None
         self.asked, self.said = 0, ""
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.node)
-        patch.setattr("assent._client.signing.signing.ask", self._ask)
+        answer_requests(patch, self._ask)
         self._skip_coordinator(patch)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
         patch.setattr("assent._client.payments.driving.waiting.LOOK_EVERY_S", 0.01)

@@ -10,17 +10,19 @@ from types import SimpleNamespace
 
 import pytest
 from worlds.homely import Home
+from worlds.own_rounds import SEND
 from worlds.paper_money import Pocket
 from worlds.wire import Envelope
 from worlds.world import World
 
 from assent._client.datadir.records import wallets_of_client
+from assent._client.payments.driving.attending import AttendedRequests
+from assent._client.retrying import ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import read_service_config
 from assent._client.signing import signing
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import Event, ignore
-from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.io.storage.datadir import DataDir
@@ -62,6 +64,7 @@ class ServedPocket(Pocket):
         ask = signing.ask
         super().__init__(home, patch, capsys)
         patch.setattr(signing, "ask", ask)
+        patch.setattr(AttendedRequests, "send", SEND)
         self.world, self.datadir = home.world, DataDir(home.datadir.root.parent / "client", "regtest")
         self.events: list[Event] = []
         self._inbox: list[Envelope] = []

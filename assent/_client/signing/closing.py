@@ -19,7 +19,14 @@ from cluster.process.party import Party
 from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.records.journal import ClosedRecord
 
-__all__ = ["WithdrawalReceipts", "WithdrawalUnsent", "close_requests", "record_closed", "report_receipts"]
+__all__ = [
+    "WithdrawalReceipts",
+    "WithdrawalUnsent",
+    "close_requests",
+    "record_closed",
+    "report_receipts",
+    "send_closes",
+]
 
 _WAIT_S = 2.0
 
@@ -58,6 +65,13 @@ def close_requests(
     if not request_ids:
         return True
     record_closed(client.party, wallet_id, request_ids)
+    return send_closes(client, wallet_id, request_ids, expires_at_ms)
+
+
+def send_closes(
+    client: ClientSession, wallet_id: bytes, request_ids: Sequence[bytes], expires_at_ms: int = 0
+) -> bool:
+    """Act as `close_requests` for requests whose closing is already recorded."""
     with suppress(AuthenticationError, PeerError), _connecting(client) as connection:
         withdrawals, step = connection.client.send_closes(
             wallet_id, request_ids, now(), os.urandom(32), expires_at_ms=expires_at_ms

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from assent._client.keeping import keep, must_keep
+from assent._client.keeping import keep
 from assent._client.session import ClientSession
 from assent._client.signing.errors import RESUME, outcome_error
 from assent._client.signing.events import RequestResumed, RequestSent, RequestSigned, SignatureReused
@@ -19,7 +19,7 @@ from assent._client.signing.verdicts import Verdicts, report_news
 from assent.events import Event, Progress
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
-from cluster.errors import Waiting
+from cluster.errors import ClusterError, Waiting
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.kinds import Decision, SignerPart
@@ -29,7 +29,6 @@ from taproot import SignedTransaction
 
 __all__ = [
     "Followed",
-    "RequestTooShort",
     "RequestToSend",
     "SigningResult",
     "StoredRequest",
@@ -42,10 +41,6 @@ __all__ = [
 
 _QUIET_S = 5.0
 """Seconds to delay reporting that a node waits for its owner, while the other nodes may still sign without it."""
-
-
-class RequestTooShort(Exception):
-    """The request would expire before a policy's wait ends, so the caller must send one that lives longer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,16 +88,52 @@ class Followed:
         verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
         return cls(view, verdicts, time.monotonic() + _QUIET_S)
 
-    def news(
-        self, advise: Callable[[Verdicts], list[Event]] = lambda verdicts: [], *, offline: bool = False
-    ) -> list[Event]:
+    def news(self, *, offline: bool = False) -> list[Event]:
         """Return the events since the last call, and queue the request again if the coordinator has lost it."""
         events = self.verdicts.events(self.view, defer_waits=time.monotonic() < self.quiet_until)
-        events += advise(self.verdicts)
         if not offline:
             events += self.verdicts.missing_nodes(self.view)
         self.view.resend_if_lost()
         return events
+
+    def wait(
+        self,
+        client: ClientSession,
+        connection: ClientConnection,
+        timeout_s: float,
+        *,
+        offline: bool,
+        until: Callable[[], bool] = lambda: False,
+        is_outdated: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """Report the news until the request has ended, needs an air-gapped signer, or `until()` is true.
+
+        Once `is_outdated()` is true, nobody is told to approve this request any more.
+        """
+        view = self.view
+
+        def is_done() -> bool:
+            if is_outdated():
+                return True
+            for event in self.news(offline=offline):
+                client.progress(event)
+            # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
+            is_current = connection.client.cluster.greeted
+            is_enough = is_current and (until() or (offline and _needs_a_round_trip(view, self.verdicts)))
+            return is_enough or not view.open or view.hopeless
+
+        connection.wait(is_done, timeout_s)
+
+    def failure(
+        self, client: ClientSession, connection: ClientConnection, *, offline: bool, resume: str = RESUME
+    ) -> ClusterError:
+        """Report what was held back so far, and return the error that says why the request is not signed."""
+        view, verdicts = self.view, self.verdicts
+        report_news(client.progress, verdicts, view)
+        if offline and view.open and _needs_a_round_trip(view, verdicts):
+            return _round_trip_error(view, verdicts)
+        heard = connection.client.cluster.heard
+        return outcome_error(view, verdicts, connection.silence, heard=heard, resume=resume)
 
     def signed_event(self, client: ClientSession) -> RequestSigned:
         """Return the event that names the nodes that approved. A signature can arrive before their verdicts do."""
@@ -167,52 +198,25 @@ def ask(
     life_s: int,
     *,
     offline: bool = False,
-    until: Callable[[SigningView, Verdicts], bool] = lambda view, verdicts: False,
-    advise: Callable[[Verdicts], list[Event]] = lambda verdicts: [],
-    is_too_short: Callable[[SigningView], bool] = lambda view: False,
-    resume: str = RESUME,
-    await_store: Callable[[], None] | None = None,
 ) -> tuple[SigningView, Verdicts]:
-    """Send a signing request to the nodes, wait for their answers, and store the outcome.
-
-    If `earlier` is given, that request is resent instead of a new one. `until` can end the wait early, and `resume`
-    is the last advice in an error. If `is_too_short` returns True, RequestTooShort is raised before anybody is told
-    to approve this request. `advise` returns the caller's own events about the verdicts.
-    With a state store, `await_store` takes the place of `keep` between storing the request and sending it.
-    See `obtain_signature` for the other arguments and the errors.
-    """
+    """Send a signing request, or resend `earlier`, and wait for the signatures. See `obtain_signature`."""
     with client.line() as connection:
-        view = _submit(client, connection, RequestToSend(subject, earlier, life_s), await_store)
+        [stored] = store_requests(connection, [RequestToSend(subject, earlier, life_s)])
+        keep(client.party)
+        send_stored(client.progress, connection, [stored])
+        view = stored.view
         followed = Followed.of(client, view)
-        verdicts = followed.verdicts
-
-        def is_done() -> bool:
-            if view.open and is_too_short(view):
-                raise RequestTooShort
-            for event in followed.news(advise, offline=offline):
-                client.progress(event)
-            # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
-            is_current = connection.client.cluster.greeted
-            is_enough = is_current and (
-                until(view, verdicts) or (offline and _needs_a_round_trip(view, verdicts))
-            )
-            return is_enough or not view.open or view.hopeless
-
         try:
-            connection.wait(is_done, timeout_s)
+            followed.wait(client, connection, timeout_s, offline=offline)
         finally:
             parsers_agree = view.read_again()  # already checked, unless nobody answered
             record_if_ended(connection, view)
             if not parsers_agree and view.fault is not None:
                 raise view.fault
-        heard, silence = connection.client.cluster.heard, connection.silence
-    if view.final is not None or view.parts:
-        client.progress(followed.signed_event(client))
-        return view, verdicts
-    report_news(client.progress, verdicts, view)
-    if offline and view.open and _needs_a_round_trip(view, verdicts):
-        raise _round_trip_error(view, verdicts)
-    raise outcome_error(view, verdicts, silence, heard=heard, resume=resume)
+    if view.final is None and not view.parts:
+        raise followed.failure(client, connection, offline=offline)
+    client.progress(followed.signed_event(client))
+    return view, followed.verdicts
 
 
 def record_if_ended(connection: ClientConnection, view: SigningView) -> bool:
@@ -267,21 +271,6 @@ class StoredRequest(NamedTuple):
     def id(self) -> bytes:
         """The request's id."""
         return self.view.subject.request_id
-
-
-def _submit(
-    client: ClientSession,
-    connection: ClientConnection,
-    request: RequestToSend,
-    await_store: Callable[[], None] | None,
-) -> SigningView:
-    [stored] = store_requests(connection, [request])
-    if await_store is None:
-        keep(client.party)
-    elif must_keep(client.party.datadir):
-        await_store()
-    send_stored(client.progress, connection, [stored])
-    return stored.view
 
 
 def store_requests(connection: ClientConnection, requests: Sequence[RequestToSend]) -> list[StoredRequest]:

@@ -15,11 +15,10 @@ from msgspec import json
 
 from assent._client.deliveries.announced import Announced, Told, read_announced, store_announced
 from assent._client.deliveries.subscriptions import find_subscriptions
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.settings.service_config import NotifyConfig
 from assent.events import Progress
 from assent.service.delivery.posting import NotDelivered
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.news_requests import News, NewsItem
 from cluster.errors import StateError, one_line

@@ -16,6 +16,7 @@ from assent._client.datadir.stamps import file_id
 from assent._client.deliveries.store import DeliveryStore, forget_other_subscriptions
 from assent._client.deliveries.subscriptions import Entry, Subscription, subscribe
 from assent._client.keeping import is_kept
+from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.settings.service_config import ServiceConfig, WebhookConfig
 from assent._client.store_gate import StoreGate
 from assent.events import Progress
@@ -24,8 +25,6 @@ from assent.service.delivery.channels import publish, run_command
 from assent.service.delivery.notifier import Notifier
 from assent.service.delivery.posting import Poster
 from assent.service.delivery.webhook import WebhookSender
-from assent.service.events import ServiceTrouble
-from assent.service.retrying import Retry
 from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb

@@ -13,7 +13,7 @@ from worlds.stored_clients import take_over
 import assent
 from assent._client.approver.approver import check_delivered
 from assent._client.client_device import client_device
-from assent._client.payments.driving.requesting import SENDER_REFUSED, awaits_next_key
+from assent._client.payments.driving.signer import SENDER_REFUSED, awaits_next_key
 from assent._client.payments.results.request_ids import PaymentRequest
 from assent._client.stored_log.unsettled import Act, ActKind, read_acts, unsettled_lines, write_acts
 from assent._client.stored_log.uploader import Uploader

@@ -13,6 +13,7 @@ from worlds.stored_clients import Faults, copy_of, standby_of, take_over, turn_o
 from worlds.waiting import eventually
 
 from assent._client.keeping import NotKept, keep_all
+from assent._client.retrying import Retry
 from assent._client.store_gate import StoreGate
 from assent._client.stored_log.former import record_leaving
 from assent._client.stored_log.own_acts import hold_record
@@ -28,7 +29,6 @@ from assent._device.stores.client_store_checks import client_store_problems
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.http.public.server import _issue_as_writer
-from assent.service.retrying import Retry
 from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
 from assent.service.standby import Standby

@@ -13,6 +13,7 @@ from worlds.spends import RESCUE
 
 from assent._client.channels.news_line import news_line
 from assent._client.datadir.records import wallet_of, wallets_of_client
+from assent._client.retrying import ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.syncing.state import KnownWallet, open_wallet
@@ -21,7 +22,6 @@ from assent._device.renewal.companions import share_roster_store, write_keys
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.channels import ChannelWorker
-from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from assent.service.status import StatusBoard
 from assent.service.worker import WalletWorker

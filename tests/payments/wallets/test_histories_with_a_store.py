@@ -17,8 +17,8 @@ _QUEUE, _SERVE = ("pay", {"by": "token"}), ("serve", {})
 _STOP = "change", {"fault": "down"}
 
 GATES = {
-    "assent._client.payments.driving.requesting.keep": ("a request left", ("pay", {})),
-    "assent.service.held_requests.is_kept": ("a request left", _QUEUE, _SERVE),
+    "assent._client.payments.driving.attending.keep": ("a request left", ("pay", {})),
+    "assent._client.signing.followed_requests.is_kept": ("a request left", _QUEUE, _SERVE),
     "assent._client.payments.driving.broadcasting.is_kept": ("a transaction left", ("pay", {})),
     "assent._client.payments.commands.command.keep_change": ("not paid", _QUEUE, _STOP),
     "assent._client.payments.results.confirming.keep": ("not paid", ("pay", {"kind": "forbidden"})),

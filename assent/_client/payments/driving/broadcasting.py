@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from assent._client.events import Broadcast
 from assent._client.keeping import NotKept, is_kept, keep, must_keep
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
@@ -83,6 +84,10 @@ class Broadcaster:
     transactions together and wait only briefly for evidence. `reported` has the txids for which this round has
     reported a `Broadcast`. `loaded` is a refreshed state with the `state_version` from before it was loaded, and saves
     loading another. Only a patient round that `awaits_store` waits for what `firsts` holds back.
+    With `is_own`, a command waits for the payments, so each gets all the time that it needs, or its error.
+
+    If the very first broadcast is rejected for a cause that time does not cure, the attempt is stopped. That is
+    safe even if the backend lied, because a retry conflicts with it.
     """
 
     def __init__(
@@ -94,7 +99,9 @@ class Broadcaster:
         loaded: tuple[object, PaymentState] | None = None,
         firsts: FirstBroadcasts | None = None,
         awaits_store: bool = True,
+        is_own: bool = False,
     ) -> None:
+        self._is_own = is_own
         self._firsts = firsts or FirstBroadcasts(wallet.ledger)
         self._awaits_store = patient and awaits_store
         self._wallet, self._ledger, self._force, self._patient = wallet, wallet.ledger, force, patient
@@ -117,41 +124,27 @@ class Broadcaster:
     def broadcast_many(
         self, state: PaymentState, payments: Sequence[Payment], limit_s: float
     ) -> Iterator[tuple[Payment, ClusterError | None]]:
-        """Broadcast payments, and yield each one that was tried, with the error that `broadcast` would raise.
+        """Broadcast payments, and yield each one that was tried, with its error or None.
 
+        After a ChainError the attempt can still be mined. After NotKept it was not sent, as the store lacks it.
         No more are sent once the backend is lost, or after `limit_s`. A patient round ends after a few failures.
         """
         due = self._due(state, payments)
         deadline = time.monotonic() + limit_s
         for position, (payment, attempt) in enumerate(due):
-            if attempt.txid not in self._results:
+            if attempt.txid not in self._results and not self._is_own:
                 source = self._wallet.source
                 if source is None or (position and self._is_over(deadline)):
                     continue
                 if not self._patient:
                     group = dict(islice(self._ready(state, due[position:]), source.offers_at_once))
-                    self._send_together(group, is_own=False)
+                    self._send_together(group)
             try:
-                self._with_parents(state, payment, attempt, is_own=False)
+                self._with_parents(state, payment, attempt)
             except (ChainError, NotKept) as error:
                 yield payment, error
             else:
                 yield payment, None
-
-    def broadcast(self, payment_id: bytes) -> None:
-        """Broadcast a payment's signed attempt, if it has one.
-
-        If the very first broadcast is rejected for a cause that time does not cure, the attempt is stopped. That is
-        safe even if the backend lied, because a retry conflicts with it.
-
-        Raises:
-            ChainError: the attempt can still be mined, but there is no evidence that the network has it.
-            NotKept: it was not sent, because the state store has not confirmed its signature.
-        """
-        state = self._ledger.state(payment_id)
-        payment = state.payments[payment_id]
-        if (attempt := state.to_broadcast(payment)) is not None and self._is_due(attempt):
-            self._with_parents(state, payment, attempt, is_own=True)
 
     def _is_due(self, attempt: Attempt) -> bool:
         return self._force or not attempt.has_evidence or attempt.checked != self._wallet.backend_and_tip
@@ -184,7 +177,7 @@ class Broadcaster:
                     listed.add(txid)
                     yield txid, owner.id
 
-    def _with_parents(self, state: PaymentState, payment: Payment, attempt: Attempt, *, is_own: bool) -> None:
+    def _with_parents(self, state: PaymentState, payment: Payment, attempt: Attempt) -> None:
         self._await_store(state, payment, attempt)
         for txid in _ancestors(state, attempt):
             owner, parent = state.owner(txid), state.attempt(txid)
@@ -192,16 +185,14 @@ class Broadcaster:
                 self._send_deposit(txid)
             elif not self._is_due(parent):
                 continue
-            elif (
-                error := self._send(owner.id, txid, is_own=is_own)
-            ) is not None and not attempt.has_evidence:
+            elif (error := self._send(owner.id, txid)) is not None and not attempt.has_evidence:
                 if isinstance(error, NotKept) and payment.is_urgent(attempt):
                     continue  # the network probably has the parent already
                 # Sending the child would only get it rejected as an orphan.
                 raise self._uncertain(
                     attempt, "is signed, but spends the change of a payment that is in doubt", error
                 )
-        if (error := self._send(payment.id, attempt.txid, is_own=is_own)) is not None:
+        if (error := self._send(payment.id, attempt.txid)) is not None:
             raise error
 
     def _await_store(self, state: PaymentState, payment: Payment, attempt: Attempt) -> None:
@@ -225,12 +216,12 @@ class Broadcaster:
             with suppress(ChainFault):
                 source.offer(raw)
 
-    def _send(self, payment_id: bytes, txid: bytes, *, is_own: bool) -> ClusterError | None:
+    def _send(self, payment_id: bytes, txid: bytes) -> ClusterError | None:
         if txid not in self._results:
-            self._send_together({txid: payment_id}, is_own=is_own)
+            self._send_together({txid: payment_id})
         return self._results[txid]
 
-    def _send_together(self, owners: Mapping[bytes, bytes], *, is_own: bool) -> None:
+    def _send_together(self, owners: Mapping[bytes, bytes]) -> None:
         """Send attempts, given as their payments' ids by txid, and put the result of each in `_results`."""
         attempts = self._begin(owners) if owners else []
         self._results |= {txid: self._results.get(txid) for txid in owners}
@@ -241,7 +232,7 @@ class Broadcaster:
             self._results |= {attempt.txid: self._unreachable(attempt, error) for attempt in attempts}
             return
         height = self._ledger.tip or 0
-        faults = dict(zip(attempts, self._submit(source, attempts, is_own=is_own), strict=True))
+        faults = dict(zip(attempts, self._submit(source, attempts), strict=True))
         self._store_results(faults)
         unaccepted: dict[Attempt, ChainFault] = {}
         for attempt, fault in faults.items():
@@ -297,14 +288,14 @@ class Broadcaster:
         self._refreshed = version, refresh(ledger, payment_id)
         return self._refreshed[1]
 
-    def _submit(
-        self, source: Source, attempts: Sequence[Attempt], *, is_own: bool
-    ) -> list[ChainFault | None]:
+    def _submit(self, source: Source, attempts: Sequence[Attempt]) -> list[ChainFault | None]:
         if not self._patient:
             return source.offer_many([attempt.raw for attempt in attempts])
         [attempt] = attempts
         # Another payment that already lacked evidence must not hold up every command for half a minute.
-        send = source.send if is_own or attempt.has_evidence or not attempt.was_offered else source.offer
+        send = (
+            source.send if self._is_own or attempt.has_evidence or not attempt.was_offered else source.offer
+        )
         try:
             send(attempt.raw)
         except ChainFault as fault:
@@ -398,7 +389,8 @@ def _ancestors(state: PaymentState, attempt: Attempt) -> list[bytes]:
 
 def forget_evicted(ledger: Ledger, inputs: frozenset[OutPoint]) -> None:
     """Store that the payments which a rescue with these inputs has outbid are no longer in the mempool."""
-    state = ledger.state()
+    with ledger.limited_to(Extent.ALL):
+        state = ledger.state()
     for payment in filter(state.is_outranked, state.holders()):
         for attempt in state.wanted(payment):
             if attempt.has_evidence and state.graph.conflicting(attempt.txid, inputs):

@@ -1,10 +1,8 @@
-"""The driver, which carries out the steps that the state machine asks for. Commands and the service both use it."""
+"""The steps of a round that need the client's key: draft an attempt again, request its signature, close requests."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Protocol
 
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
@@ -20,9 +18,8 @@ from assent._client.payments.drafting.drafting import (
     selector_for,
 )
 from assent._client.payments.drafting.intending import verified_intent
-from assent._client.payments.driving.broadcasting import Broadcaster
 from assent._client.payments.driving.request_notes import note_text, origin_name
-from assent._client.payments.driving.requesting import awaits_next_key
+from assent._client.payments.driving.signer import Signer, awaits_next_key
 from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRedrafted
 from assent._client.payments.planning.batches import BatchLimit, batch_without_payees, split_if_too_large
 from assent._client.payments.planning.plan import superseding
@@ -30,36 +27,21 @@ from assent._client.payments.planning.replacing import draft_cancel
 from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet
-from cluster.errors import Refused, Waiting
+from cluster.errors import NoQuorum, Refused, Waiting
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.notes import write_note
-from cluster.protocol.requests.subject import Subject
 from policy.judging.channel_tags import INVOICE_TWICE
 from taproot.choose import Draft
 
-__all__ = ["Driver", "Signer", "note_of"]
+__all__ = ["Driver", "note_of"]
 
 _SWEEPS_MORE = "its coins were replaced by larger ones, and sending those needs a new payment"
 _OLD_COPY = (
     "nodes say that a later copy of this client has paid or stopped this; see `assent service resume --list`"
 )
-
-
-class Signer(Protocol):
-    """The driver's way to the nodes. Requests and signatures go into the record log, where the driver finds them."""
-
-    def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
-        """Ask the nodes to sign `subject`, the attempt's parsed PSBT, or resume the attempt's open request.
-
-        This may wait for the signature or return at once. Raise Refused if no quorum can approve the request any more.
-        Any other ClusterError leaves the payment open.
-        """
-
-    def close(self, request_ids: Sequence[bytes]) -> None:
-        """Record that these requests are closed, and tell the nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,17 +54,8 @@ class Driver:
     tagger: Tagger
     batch_limit: BatchLimit = field(default_factory=BatchLimit)
 
-    def advance(self, payment_id: bytes, broadcaster: Broadcaster) -> None:
-        """Draft, request and broadcast a payment, as far as each is due. Every step can be repeated after a crash.
-
-        Raises:
-            ClusterError: a step could not be completed. The payment's status says whether it has failed for good.
-        """
-        self.seek_signature(payment_id)
-        broadcaster.broadcast(payment_id)
-
-    def seek_signature(self, payment_id: bytes) -> None:
-        """Take the steps of `advance` that come before the broadcast."""
+    def redraft(self, payment_id: bytes) -> None:
+        """Replace a displaced attempt, and request the new one. Every step can be repeated after a crash."""
         self._draft(payment_id)
         self.close_requests()
         try:
@@ -106,11 +79,6 @@ class Driver:
         with ledger.locked():
             state = refresh(ledger, payment_id)
             payment = state.payments[payment_id]
-            if state.to_draft(payment):
-                # Imported late: few payments are queued.
-                from assent._client.payments.programs.queued import draft_one
-
-                draft_one(self.wallet, self.authority, state, payment)
             displaced = state.to_redraft(payment)
             if displaced is None:
                 return
@@ -164,6 +132,8 @@ class Driver:
             tags = self.tagger.for_attempt(self.wallet.ledger, payment, attempt)
             self.signer.request(payment, attempt, replace(subject, tags=tags))
         except Refused as refusal:
+            if refusal.code in ("refusal-unproven", "request-withdrawn"):  # only the coordinator says so
+                raise NoQuorum(str(refusal), code=refusal.code) from None
             if awaits_next_key(self.wallet.ledger, payment, refusal):
                 raise Waiting(
                     "the payment waits for the client's new key (`assent member list`)", code="member-pending"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection
+from contextlib import closing
 from dataclasses import dataclass, field
 
 from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
@@ -15,11 +16,10 @@ from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payment_state.upkeep import refresh
-from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
 from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.driver import Driver
-from assent._client.payments.driving.requesting import CommandSigner, collect_signatures
+from assent._client.payments.driving.collecting import collect_signatures
+from assent._client.payments.driving.own_rounds import OwnRounds
 from assent._client.payments.driving.steps import STALL_S, Steps
 from assent._client.payments.errors import frozen_coin_advice, perhaps_paid
 from assent._client.payments.planning.plan import Plan
@@ -28,7 +28,6 @@ from assent._client.payments.results.results import PaymentResult, payment_resul
 from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
 from assent._client.signing.events import ApprovalAwaited, NumberNeeded, RequestIdentified, needs_owner
-from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
@@ -118,38 +117,27 @@ class Wait:
         return result, attempt.raw or self.wallet.book.raw(attempt.txid) or b"", fault
 
     def _advance(self, *, is_first: bool) -> bool:
-        """Run the driver once, and return True. Return False if another process is driving the payment."""
+        """Take rounds until the payment is sent, and return True. Return False if another process is driving it."""
         state, payment = self._indexed()
-        wallet, payment_id = self.wallet, state.carrier(payment).id
+        client, wallet, payment_id = self.client, self.wallet, state.carrier(payment).id
         if self.plan.role is Role.PAY and self._is_cancelling():
             self._checked_state()  # `pay` exits by the stop, and not by another command's cancellation
-        signer = CommandSigner(self.client, wallet, self.deadline)
-        driver = Driver(
-            wallet, Authority.of(self.client, wallet.ledger.wallet_id), signer, Tagger.of(self.client.keys)
-        )
-        if not wallet.locks.take(payment_id):
-            driver.close_requests()
-            return False
-        broadcaster = Broadcaster(wallet, force=is_first)
-        try:
-            driver.advance(payment_id, broadcaster)
-        except Refused as refusal:
-            driver.close_requests()
-            find_frozen_coins(self.client, wallet, wallet.ledger.state())
-            if not self._pays_and_is_signed():  # otherwise only another command's bump was refused
+        with closing(
+            OwnRounds(client, wallet, payment_id, self.plan.role, self.deadline, is_first)
+        ) as rounds:
+            try:
+                if not rounds.take():
+                    return False
+            except Refused as refusal:
+                find_frozen_coins(client, wallet, wallet.ledger.state())
                 self._advise_on(refusal)
                 raise
-            broadcaster.broadcast(payment_id)
-        except ClusterError as error:
-            if not self._only_a_bump_waits():
+            except ClusterError as error:
                 raise self._with_advice(error) from None
-            broadcaster = Broadcaster(wallet, force=is_first)  # the first remembers its failures
-            broadcaster.broadcast(payment_id)
-        finally:
-            self._reported |= broadcaster.reported
-            wallet.locks.release(payment_id)
+            finally:
+                self._reported |= rounds.reported
         if is_first and self.collects and not has_service(wallet):
-            collect_signatures(self.client, wallet, [payment_id])
+            collect_signatures(client, wallet, [payment_id])
             Broadcaster(wallet).resend_all([payment_id])
         return True
 
@@ -194,15 +182,6 @@ class Wait:
         if is_news and sent is not None and sent.has_evidence and sent.txid not in self._reported:
             self._reported.add(sent.txid)
             self.wallet.progress(Broadcast(shown_txid(sent.txid)))
-
-    def _only_a_bump_waits(self) -> bool:
-        """Return True if the command is `pay`, its payment is signed, and another command's bump is not."""
-        state, payment = self._indexed()
-        return self._pays_and_is_signed() and state.to_request(payment) is not None
-
-    def _pays_and_is_signed(self) -> bool:
-        state, payment = self._indexed()
-        return self.plan.role is Role.PAY and payment.stop is None and state.best(payment) is not None
 
     def _is_cancelling(self) -> bool:
         state, payment = self._indexed()

@@ -4,13 +4,36 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass, field
+from typing import ClassVar
 
-from assent.events import Progress
-from assent.service.events import ServiceTrouble
+from assent._client.bugs import describe_bug
+from assent.events import Event, Level, Progress
+from cluster.errors import ClusterError
 
-__all__ = ["Retry"]
+__all__ = ["Retry", "ServiceTrouble"]
 
 _FIRST_DELAY_S = 1.0
+
+
+class ServiceTrouble(Event, frozen=True):
+    """A step has failed. `subject` names the payment, the wallet or the part of the service that it is about."""
+
+    level: ClassVar[Level] = Level.WARNING
+    subject: str
+    code: str
+    reason: str
+    payment: str = ""
+
+    @classmethod
+    def of(cls, subject: str, error: Exception, payment: str = "") -> ServiceTrouble:
+        """Describe an exception. The text of an unexpected one may hold a secret, so it is left out."""
+        if isinstance(error, ClusterError):
+            return cls(subject, error.code, str(error), payment)
+        return cls(subject, "bug", describe_bug(error), payment)
+
+    def describe(self) -> str:
+        """Return what failed and why."""
+        return f"{self.subject}: {self.reason} ({self.code})"
 
 
 @dataclass(slots=True)
