@@ -157,11 +157,12 @@ def _lines(review: HoldReview) -> Iterator[str]:
 
 
 def _spend_lines(spend: ListedSpend) -> Iterator[str]:
-    state = "confirmed" if spend.confirmed else "in no block, but may still be mined"
+    unmined = "and another transaction has spent its coins" if spend.ruled_out else "but may still be mined"
+    state = "confirmed" if spend.confirmed else f"in no block, {unmined}"
     yield f"spend {spend.txid}: {state}{'' if spend.is_own else ', perhaps by another client'}"
     yield from (f"  {sats(output.sats)} to {output.address}" for output in spend.outputs)
     if spend.seen_ms is not None:
-        yield f"  requested at {utc_date(spend.seen_ms)}, according to a coordinator or node"
+        yield f"  requested by {utc_date(spend.seen_ms)} at the latest, when a coordinator or node saw it"
     if spend.mined_ms is not None:
         yield f"  mined at {utc_date(spend.mined_ms)}"
     if spend.note:

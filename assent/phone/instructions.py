@@ -18,6 +18,7 @@ from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.other_half import check_invoice_half, check_keeps_way
 from assent._client.payments.drafting.drafting import coins_spent
 from assent._client.payments.driving.broadcasting import Broadcaster
+from assent._client.payments.driving.refused_here import is_shared_withdrawal
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
 from assent._client.payments.planning.plan import Plan, StalePlan, commit
@@ -30,7 +31,6 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.phone.allowance import Allowance
 from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
-from assent.phone.shared_cancelling import is_shared_withdrawal
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination

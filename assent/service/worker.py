@@ -192,8 +192,7 @@ class WalletWorker:
     def _load_all(self) -> None:
         state = refresh(self._wallet.ledger, *self._statuses)
         self._note(state)
-        # A block can have a transaction whose signature the coordinator withheld. Its request must still be closed.
-        self._due_ids |= {p.id for p in state.driven if any(attempt.request for attempt in p.attempts)}
+        self._due_ids |= {p.id for p in state.driven if state.unwanted_requests(p)}
         self._load_all_at = time.monotonic() + _LOAD_ALL_EVERY_S
 
     def _unusual_records(self) -> object:

@@ -302,7 +302,9 @@ def test_a_device_changes_only_its_own_payments(counter):
 
 
 def test_a_sole_owners_device_withdraws_only_plain_unsigned_payments_of_the_others(counter, monkeypatch):
-    monkeypatch.setattr("assent.phone.shared_cancelling._node_allows", lambda wallet, txid: True)
+    monkeypatch.setattr(
+        "assent._client.payments.driving.refused_here._node_allows", lambda wallet, txid: True
+    )
     for wish in (
         DraftTransfer((Payee(MINER, 0),), everything=True),
         replace(RENT, key="move-0123456789ab-1"),

@@ -11,7 +11,7 @@ from msgspec import Struct
 from assent._client.datadir.held_programs import HoldReason, hold_of
 from assent._client.payment_state.doubts import Outputs, doubted_ids, missed_spends, owed_outputs, pays_any
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.listed_spends import seen_and_note
+from assent._client.payment_state.listed_spends import is_ruled_out, seen_and_note
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.tagged_spends import shown_for
 from assent._client.payments.wording import describe, shown_txid
@@ -35,7 +35,8 @@ class ListedSpend(Struct, frozen=True):
     """A spend that this copy of the client did not start. Without `is_own`, another client may have made it.
 
     `seen_ms` is when a coordinator or node claims to have first seen its request, and `mined_ms` is the time of its
-    block. Each is None if it is unknown. `note` is not escaped.
+    block. Each is None if it is unknown. `note` is not escaped. If it is `ruled_out`, a block has another spend
+    of its coins.
     """
 
     txid: str
@@ -45,6 +46,7 @@ class ListedSpend(Struct, frozen=True):
     seen_ms: int | None
     mined_ms: int | None
     note: str
+    ruled_out: bool
 
 
 class HeldPayment(Struct, frozen=True):
@@ -203,6 +205,7 @@ class Doubts:
             spend.seen_ms,
             spend.mined_ms,
             spend.note,
+            is_ruled_out(book, spend.txid),
         )
 
 

@@ -1,7 +1,8 @@
 """Stores the verified requests that coordinators and the own node have listed, and that this client did not record.
 
 The tables are a cache. They let commands without a key, and those that reach no coordinator, know them too.
-`missed_note` also keeps the time and the note of a mined request, so that an owner can tell equal bills apart.
+`missed_note` also keeps the time and the note of a mined request, so that an owner can tell equal bills apart,
+and `missed_input` its coins.
 """
 
 from __future__ import annotations
@@ -18,7 +19,15 @@ from cluster.protocol.records.payments import PaymentKind, PaymentOutput
 from cluster.protocol.requests.recent import MAX_SIGNED
 from taproot import CHANGE, OutPoint
 
-__all__ = ["LISTED_TABLE", "ListedSpend", "ListedSpends", "seen_and_note", "store_missed_notes", "unsettled"]
+__all__ = [
+    "LISTED_TABLE",
+    "ListedSpend",
+    "ListedSpends",
+    "is_ruled_out",
+    "seen_and_note",
+    "store_missed_notes",
+    "unsettled",
+]
 
 LISTED_TABLE = """
 CREATE TABLE IF NOT EXISTS listed_spend (txid BLOB PRIMARY KEY, client TEXT, fingerprint BLOB, is_signed INTEGER,
@@ -28,6 +37,7 @@ CREATE TABLE IF NOT EXISTS batch_payee (script BLOB, sats INTEGER, txid BLOB, at
     UNIQUE (script, sats, txid)) STRICT;
 CREATE INDEX IF NOT EXISTS batch_payee_by_age ON batch_payee (at_ms);
 CREATE TABLE IF NOT EXISTS missed_note (txid BLOB PRIMARY KEY, seen_ms INTEGER, note TEXT) STRICT;
+CREATE TABLE IF NOT EXISTS missed_input (spend BLOB, txid BLOB, vout INTEGER, UNIQUE (spend, txid, vout)) STRICT;
 """
 
 _PAYEES_KEPT_MS = 86_400_000
@@ -166,10 +176,9 @@ def unsettled(book: WalletDb, spends: Iterable[ListedSpend], now_ms: int) -> lis
     live: list[ListedSpend] = []
     ruled_out: set[bytes] = set()
     for spend in spends:
-        spenders = book.spenders(spend.inputs)
-        if not any(spenders.values()):
+        if not any(book.spenders(spend.inputs).values()):
             live.append(spend)
-        elif not spenders.get(spend.txid):
+        elif is_ruled_out(book, spend.txid, spend.inputs):
             ruled_out.add(spend.txid)
     while children := {it.txid for it in live if any(txid in ruled_out for txid, _ in it.outpoints)}:
         ruled_out |= children
@@ -188,6 +197,17 @@ def store_missed_notes(book: WalletDb, spends: Sequence[ListedSpend]) -> None:
         with book.writing() as db:
             rows = [(spend.txid, min(spend.seen_ms, spend.expires_ms), spend.note) for spend in spends]
             db.executemany("INSERT OR IGNORE INTO missed_note VALUES (?, ?, ?)", rows)
+            inputs = [(spend.txid, *outpoint) for spend in spends for outpoint in spend.outpoints]
+            db.executemany("INSERT OR IGNORE INTO missed_input VALUES (?, ?, ?)", inputs)
+
+
+def is_ruled_out(book: WalletDb, txid: bytes, inputs: Iterable[OutPoint] | None = None) -> bool:
+    """Return True if a block has another spend of a transaction's `inputs`, which default to a missed one's."""
+    if inputs is None:
+        inputs = (
+            OutPoint(*row) for row in book.rows("SELECT txid, vout FROM missed_input WHERE spend = ?", txid)
+        )
+    return any(is_mined and spender != txid for spender, is_mined in book.spenders(inputs).items())
 
 
 def seen_and_note(book: WalletDb, txid: bytes) -> tuple[int | None, str]:

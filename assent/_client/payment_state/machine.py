@@ -103,9 +103,12 @@ class PaymentState(PaymentFacts):
 
     def to_close(self) -> list[bytes]:
         """Return the ids of the open requests whose signature is no longer wanted."""
+        return [request_id for payment in self.driven for request_id in self.unwanted_requests(payment)]
+
+    def unwanted_requests(self, payment: Payment) -> list[bytes]:
+        """Return the part of `to_close` that belongs to one payment."""
         return [
             request.id
-            for payment in self.driven
             for attempt in payment.attempts
             if (request := attempt.request or attempt.leftover) is not None
             and request.expires_ms > self.now_ms

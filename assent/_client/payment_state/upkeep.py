@@ -97,10 +97,14 @@ def _has_unmarked_input(ledger: Ledger, attempt: Attempt) -> bool:
 
 
 def _close_final(ledger: Ledger, state: PaymentState) -> None:
-    """Stop loading the payments that are final, and resume loading any that a deep reorg has reopened."""
+    """Stop loading the payments that are final, and resume loading any that a deep reorg has reopened.
+
+    One with an open request stays loaded, so that the next process with the client's key closes that request.
+    """
     unclosed = set(ledger.index.unclosed())
     final = {payment.id: payment for payment in state.driven if state.is_final(payment)}
-    if closing := [_settled(state, payment) for payment in final.values() if payment.id in unclosed]:
+    ended = (p for p in final.values() if p.id in unclosed and not state.unwanted_requests(p))
+    if closing := [_settled(state, payment) for payment in ended]:
         ledger.append(closing)
     ledger.index.reopen({p.id for p in state.driven if not p.is_waiting} - final.keys() - unclosed)
 

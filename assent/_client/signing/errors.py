@@ -17,7 +17,7 @@ from cluster.protocol.messages.states import StatusState
 from policy.profile.wording import place
 from taproot import SpendOutput
 
-__all__ = ["RESUME", "SENDER_REFUSED", "outcome_error"]
+__all__ = ["RESUME", "SENDER_REFUSED", "blocking_refusal", "outcome_error"]
 
 RESUME = "run the same command again to resume"
 
@@ -79,6 +79,16 @@ def outcome_error(
     return NoQuorum("; ".join([f"no quorum for request {short_request_id(view)}: {causes}", *advice]))
 
 
+def blocking_refusal(view: SigningView, verdicts: Verdicts) -> Refused | None:
+    """Return the error for an open request if its signed verdicts show that every quorum needs a refuser."""
+    still = verdicts.still_needed(view) if verdicts.names(Decision.REFUSE) else None
+    if still is None or not still.is_blocked:
+        return None
+    refusal = _refusal(view, verdicts)
+    refusal.facts["codes"] = _counted_codes(view)
+    return refusal
+
+
 def _counted_codes(view: SigningView) -> dict[str, int]:
     """Return how many nodes refused with each code, or else the codes of the coordinator's rejection."""
     if view.state == StatusState.REJECTED:
@@ -99,16 +109,7 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
                 code="refusal-unproven",
             )
         case StatusState.REFUSED:
-            refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
-            if people := [name for name, approves in view.votes.replies().items() if not approves]:
-                refusing += f", as {' and '.join(people)} rejected it"
-            if outputs := forbidden_outputs(view):
-                return forbidden_error(refusing, outputs, _policy_advice(view, outputs))
-            text = f"refused by {refusing}{_policy_advice(view, view.subject.spend.outputs_to_others)}"
-            refusal = Refused(text, code="refused-by-nodes")
-            if is_about_the_sender(view):
-                refusal.facts[SENDER_REFUSED] = True
-            return refusal
+            return _refusal(view, verdicts)
         case StatusState.REJECTED:
             known = (remedy_for(REMEDIES[code], ["a node"]) for code in view.codes if code in REMEDIES)
             remedies = "".join(f"; {remedy}" for remedy in known)
@@ -127,6 +128,19 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             )
         case _:
             return None
+
+
+def _refusal(view: SigningView, verdicts: Verdicts) -> Refused:
+    refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
+    if people := [name for name, approves in view.votes.replies().items() if not approves]:
+        refusing += f", as {' and '.join(people)} rejected it"
+    if outputs := forbidden_outputs(view):
+        return forbidden_error(refusing, outputs, _policy_advice(view, outputs))
+    text = f"refused by {refusing}{_policy_advice(view, view.subject.spend.outputs_to_others)}"
+    refusal = Refused(text, code="refused-by-nodes")
+    if is_about_the_sender(view):
+        refusal.facts[SENDER_REFUSED] = True
+    return refusal
 
 
 def _policy_advice(view: SigningView, outputs: Sequence[SpendOutput]) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from assent._client.keeping import UploadAlarm, is_kept, must_keep
-from assent._client.signing.errors import outcome_error
+from assent._client.signing.errors import blocking_refusal, outcome_error
 from assent._client.signing.phones import known_phones
 from assent._client.signing.signing import (
     RequestToSend,
@@ -127,5 +127,8 @@ class FollowedRequests:
         has_failed = view.final is None and not view.parts and (view.state in ENDED or view.hopeless)
         verdicts = Verdicts(roster, known_phones(self._party.datadir) if has_failed else ())
         verdicts.events(view)
-        error = outcome_error(view, verdicts, "", heard=True, resume="") if has_failed else None
+        if has_failed:
+            error: ClusterError | None = outcome_error(view, verdicts, "", heard=True, resume="")
+        else:
+            error = blocking_refusal(view, verdicts)
         return RequestNews(verdicts.answers(), error, last_answers(roster, view))

@@ -81,7 +81,8 @@ def is_about_the_sender(view: SigningView) -> bool:
     others = [
         key for key, verdict in _refusing(view).items() if VOID_REQUESTS.keys().isdisjoint(verdict.codes)
     ]
-    return not _was_rejected(view) and not _leaves_no_quorum(view.subject, others)
+    has_void = len(others) < len(_refusing(view))
+    return has_void and not _was_rejected(view) and not _leaves_no_quorum(view.subject, others)
 
 
 def _refusing(view: SigningView) -> dict[bytes, Verdict]:

@@ -1,4 +1,4 @@
-"""Finds the quorum that meets the verdicts' conditions with the fewest acts. Only screens use it, and no signer.
+"""Finds the quorum that meets the verdicts' conditions with the fewest acts. No signer uses it.
 
 A node that is off is the last resort, then one that has not answered or does not say what it waits for. Among the
 other quorums, the fewest approvals win, then the fewest owners, and then the earliest end of a delay. An air-gapped

@@ -34,6 +34,7 @@ from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.notes import write_note
 from policy.judging.channel_tags import INVOICE_TWICE
+from policy.judging.tags import OWNER_NO
 from taproot.choose import Draft
 
 __all__ = ["Driver", "note_of"]
@@ -130,7 +131,7 @@ class Driver:
                     code="replacement-overpays",
                 )
             tags = self.tagger.for_attempt(self.wallet.ledger, payment, attempt)
-            self.signer.request(payment, attempt, replace(subject, tags=tags))
+            verdicts = self.signer.request(payment, attempt, replace(subject, tags=tags))
         except Refused as refusal:
             if refusal.code in ("refusal-unproven", "request-withdrawn"):  # only the coordinator says so
                 raise NoQuorum(str(refusal), code=refusal.code) from None
@@ -142,6 +143,11 @@ class Driver:
                 raise Waiting(_OLD_COPY, code="payment-pending") from None
             if not self._record_refusal(payment, attempt, refusal):
                 raise
+            return
+        if attempt.request and (refusers := [said.node for said in verdicts if OWNER_NO in said.codes]):
+            from assent._client.payments.driving.refused_here import withdraw_if_refused  # few are refused
+
+            withdraw_if_refused(self.wallet, self.authority, attempt.request.id, refusers)
 
     def _record_refusal(self, payment: Payment, attempt: Attempt, refusal: Refused) -> bool:
         """Stop a refused attempt. Return True if it was a batch's, and smaller batches take its place."""

@@ -1,22 +1,32 @@
-"""Withdraws the payment whose request its sole owner has refused, if `assent cancel` could do that at no cost."""
+"""Withdraws the payment whose request its sole owner has refused, if `assent cancel` could do that at no cost.
+
+A stolen device can delay such payments until it is suspended. It cannot touch what takes the coins to safety.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from contextlib import suppress
+
+from assent._client.members.roster_stores import barred_parties, node_beside
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority
 from assent._client.payments.fees import Fee
-from assent._client.payments.planning.plan import Plan, Planner
+from assent._client.payments.planning.plan import Plan, Planner, commit
 from assent._client.payments.planning.replacing import ReplacementPlanner
 from assent._client.syncing.state import SyncedWallet
-from cluster.errors import Refused, UsageError
-from cluster.protocol.records.payments import PaymentKind, Role
+from assent.node import Node
+from cluster.admin.pending import RequestShown
+from cluster.errors import ClusterError, Refused, UsageError
+from cluster.protocol.records.payments import Origin, PaymentKind, Role
 
-__all__ = ["WITHDRAWN_BY_REFUSAL", "is_plain_withdrawal", "plan_withdrawal"]
+__all__ = ["WITHDRAWN_BY_REFUSAL", "is_shared_withdrawal", "plan_withdrawal", "withdraw_if_refused"]
 
 WITHDRAWN_BY_REFUSAL = (PaymentKind.PAY, PaymentKind.INVOICE)
 """No sweep or rescue: a stolen device must not stop what takes the coins to safety."""
 
 
-def is_plain_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:
+def _is_plain_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:
     """Return True if a plan only withdraws one payment that was never signed, and is no sweep, move or rescue."""
     record = plan.payment
     stopped = [stop.payment for stop in plan.stops]
@@ -42,7 +52,7 @@ def plan_withdrawal(wallet: SyncedWallet, request_id: str) -> Planner | None:
         is_newest = payment.attempts[-1].txid == txid
         if is_newest and payment.stop is None and not any(attempt.raw for attempt in payment.attempts):
             plan = ReplacementPlanner(wallet, payment_id, Role.CANCEL, Fee(None, 2))(earlier)
-            if is_plain_withdrawal(wallet, plan):
+            if _is_plain_withdrawal(wallet, plan):
                 return plan
         raise Refused("it was signed or stopped meanwhile; see `assent payments`", code="stale-draft")
 
@@ -51,3 +61,33 @@ def plan_withdrawal(wallet: SyncedWallet, request_id: str) -> Planner | None:
     except (Refused, UsageError):
         return None
     return planner
+
+
+def withdraw_if_refused(
+    wallet: SyncedWallet, authority: Authority, request_id: bytes, refusers: Collection[str]
+) -> None:
+    """Withdraw the payment of a request that the owners of these nodes have refused, if they are one person."""
+    party, planner = wallet.ledger.party, plan_withdrawal(wallet, request_id.hex())
+    if party is None or planner is None or not is_shared_withdrawal(wallet, plan := planner(None)):
+        return
+    barred = barred_parties(party.datadir)
+    if any(node.name in refusers and node.identity not in barred for node in party.need_roster().nodes):
+        with suppress(Refused):  # it was signed or stopped meanwhile
+            commit(wallet, plan, planner, authority, was_shown=False)
+
+
+def is_shared_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:
+    """Return True if a plan only withdraws a plain, unsigned payment, and the node beside the client allows that."""
+    record = plan.payment
+    if record.origin not in (Origin.TERMINAL, Origin.DEVICE) or not _is_plain_withdrawal(wallet, plan):
+        return False
+    payment = wallet.ledger.state(record.id).payments[record.id]
+    return _node_allows(wallet, payment.attempts[-1].txid[::-1].hex())
+
+
+def _node_allows(wallet: SyncedWallet, txid: str) -> bool:
+    party = wallet.ledger.party
+    with suppress(ClusterError):
+        if party is not None and (datadir := node_beside(party.datadir)) is not None:
+            return any(isinstance(it, RequestShown) and it.may_cancel for it in Node(datadir).find(txid))
+    return False

@@ -71,8 +71,8 @@ class Signer:
         if gathered:
             self.requests.send(gathered)
 
-    def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
-        """Send or resume an attempt's request, or else store its verdicts. Raise if the request has failed."""
+    def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> Sequence[NodeVerdict]:
+        """Send or resume an attempt's request, or else store and return its verdicts. Raise if it has failed."""
         ledger = self.wallet.ledger
         request_id = self._request_id(attempt)
         news = self.requests.news(ledger.wallet_id, request_id).get(request_id) if request_id else None
@@ -91,7 +91,7 @@ class Signer:
                 self.requests.send([request])
             else:
                 self._gathered.append(request)
-            return
+            return ()
         _store_verdicts(ledger, payment, attempt, news.verdicts)
         ledger.record_facts()
         if news.error is not None:
@@ -99,6 +99,7 @@ class Signer:
             if awaits_next_key(ledger, payment, news.error):
                 self._paused_until[attempt.txid] = time.monotonic() + _NEXT_KEY_PAUSE_S
             raise news.error
+        return news.verdicts
 
     def store_news(self, attempts: Sequence[tuple[Payment, Attempt]]) -> set[bytes]:
         """Store in one commit the verdicts that call for no `request`, and return the ids of their payments."""
