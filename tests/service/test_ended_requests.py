@@ -82,7 +82,8 @@ def test_a_restored_client_does_not_call_a_bump_minable_that_has_lost_its_race(m
     pocket.node.confirm()
     shutil.rmtree("client")
     shutil.move("copy", "client")
-    drive(pocket, "service", fails=0)
+    with pocket.serving():
+        pocket.worker.step()
     spends = pocket("service", "resume", "--list")["spends"]
     assert {spend["confirmed"]: spend["ruled_out"] for spend in spends} == {True: False, False: True}
 
