@@ -130,7 +130,9 @@ def test_a_sole_owners_refusal_withdraws_nothing_that_a_thief_must_not_stop(make
         if case == "token's payment":
             pocket.submit(submission(1, pocket.token()))
         else:
-            pocket(*(word.replace("60_000sat", "--all") if case == "sweep" else word for word in PAY), fails=5)
+            pocket(
+                *(word.replace("60_000sat", "--all") if case == "sweep" else word for word in PAY), fails=5
+            )
         drive(pocket, "service", fails=5)
         pocket.world.answer("node1", Answer(*pocket.questions(), False))
         drive(pocket, "service", fails=5)

@@ -16,13 +16,13 @@ EXPECTED = {
 _QUEUE, _SERVE = ("pay", {"by": "token"}), ("serve", {})
 _STOP = "change", {"fault": "down"}
 
-GATES = {
-    "assent._client.payments.driving.attending.keep": ("a request left", ("pay", {})),
-    "assent._client.signing.followed_requests.is_kept": ("a request left", _QUEUE, _SERVE),
-    "assent._client.payments.driving.broadcasting.is_kept": ("a transaction left", ("pay", {})),
-    "assent._client.payments.commands.command.keep_change": ("not paid", _QUEUE, _STOP),
-    "assent._client.payments.results.confirming.keep": ("not paid", ("pay", {"kind": "forbidden"})),
-}
+GATES = [
+    ("signing.followed_requests.is_kept", "a request left", ("pay", {})),
+    ("signing.followed_requests.is_kept", "a request left", _QUEUE, _SERVE),
+    ("payments.driving.broadcasting.is_kept", "a transaction left", ("pay", {})),
+    ("payments.commands.command.keep_change", "not paid", _QUEUE, _STOP),
+    ("payments.results.confirming.keep", "not paid", ("pay", {"kind": "forbidden"})),
+]
 """Each gate, with what the oracle finds without it, and the steps that lead there."""
 
 
@@ -37,10 +37,10 @@ def test_the_promises_hold_with_a_store(start, capsys):
     assert HISTORIES < 20 or EXPECTED - reached == set()
 
 
-@pytest.mark.parametrize("gate", GATES)
-def test_the_oracle_finds_a_missing_gate(start, capsys, monkeypatch, gate):
-    breach, *steps = GATES[gate]
-    monkeypatch.setattr(gate, lambda *_, **__: True)
+@pytest.mark.parametrize("case", GATES, ids=lambda case: case[0])
+def test_the_oracle_finds_a_missing_gate(start, capsys, monkeypatch, case):
+    gate, breach, *steps = case
+    monkeypatch.setattr(f"assent._client.{gate}", lambda *_, **__: True)
     with start.history(capsys) as history:
         history.take("fund")
         with pytest.raises(AssertionError, match=f"^8: {breach}"):

@@ -75,6 +75,7 @@ class AttendedRequests:
         if self._link is None or attempt.request is None:
             return False
         connection, requests = self._link
+        requests.send_due()
         if attempt.request.id in requests.held:
             with self._wallet.locks.released():
                 keep(self._client.party)
@@ -82,7 +83,7 @@ class AttendedRequests:
                 return True
             requests.send_due()
         if (view := connection.client.signing.get(attempt.request.id)) is None:
-            return attempt.request.id in requests.held
+            return False
         if self._shown is None or self._shown.view is not view:
             self._shown = Followed.of(self._client, view)
             self._end_s = max(self._deadline, time.monotonic() + _VERDICTS_S)
