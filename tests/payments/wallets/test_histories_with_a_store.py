@@ -17,7 +17,7 @@ _QUEUE, _SERVE = ("pay", {"by": "token"}), ("serve", {})
 _STOP = "change", {"fault": "down"}
 
 GATES = [
-    ("signing.followed_requests.is_kept", "a request left", ("pay", {})),
+    ("payments.driving.attending.keep signing.followed_requests.is_kept", "a request left", ("pay", {})),
     ("signing.followed_requests.is_kept", "a request left", _QUEUE, _SERVE),
     ("payments.driving.broadcasting.is_kept", "a transaction left", ("pay", {})),
     ("payments.commands.command.keep_change", "not paid", _QUEUE, _STOP),
@@ -39,8 +39,9 @@ def test_the_promises_hold_with_a_store(start, capsys):
 
 @pytest.mark.parametrize("case", GATES, ids=lambda case: case[0])
 def test_the_oracle_finds_a_missing_gate(start, capsys, monkeypatch, case):
-    gate, breach, *steps = case
-    monkeypatch.setattr(f"assent._client.{gate}", lambda *_, **__: True)
+    gates, breach, *steps = case
+    for gate in gates.split():
+        monkeypatch.setattr(f"assent._client.{gate}", lambda *_, **__: True)
     with start.history(capsys) as history:
         history.take("fund")
         with pytest.raises(AssertionError, match=f"^8: {breach}"):

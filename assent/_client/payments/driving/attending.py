@@ -75,7 +75,6 @@ class AttendedRequests:
         if self._link is None or attempt.request is None:
             return False
         connection, requests = self._link
-        requests.send_due()
         if attempt.request.id in requests.held:
             with self._wallet.locks.released():
                 keep(self._client.party)
