@@ -13,7 +13,7 @@ from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown,
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.members.finality import acknowledged_loser
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.members.minor_changes import is_minor
 from cluster.protocol.members.quorum import majority, quorum_with
 from cluster.protocol.members.roster_store import Change, RosterStore

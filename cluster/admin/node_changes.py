@@ -10,7 +10,8 @@ from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, Wal
 from cluster.errors import Refused
 from cluster.protocol.members.describing import overtaken_wallets
 from cluster.protocol.members.effective import current_charter
-from cluster.protocol.members.holders import LIMIT, key_holders, targets_of
+from cluster.protocol.members.holders import key_holders, targets_of
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NewNode, NodeEdits

@@ -17,7 +17,7 @@ from assent._device.checks.doctor import _check_backups
 from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.wallets.backup_channels import rules_in
 
 SEATS = {"node1": "new1", "node2": "node2", "office": "office"}

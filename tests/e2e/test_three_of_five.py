@@ -16,7 +16,7 @@ from losses.set_ups import SOLO, make
 from worlds.btcd import FAUCET, MINER, Btcd, program
 from worlds.started import RESCUE
 
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 
 pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 

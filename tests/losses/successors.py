@@ -19,7 +19,7 @@ from losses.routines import (
 )
 
 from assent_migrations.earlier_policies import EARLIER_POLICIES
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 
 PAGE = "replace-a-device"
 

@@ -23,7 +23,7 @@ from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import LaterRoster, Roster, RosterError, digest
-from cluster.protocol.wallets.backup import Backup, BackupError, Sharing, decode_backup, validate_backup
+from cluster.protocol.wallets.backup import Backup, BackupError, Sharing, decode_backup
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import origin_of, with_holders
 from cluster.protocol.wallets.wallet import Wallet
@@ -154,12 +154,6 @@ def open_backup(data: bytes, history: History | None = None) -> tuple[Backup, Wa
     else:
         backup = with_history(decoded.backup, history)
     return backup, wallet_in(history, decoded.validated(backup))
-
-
-def newest_wallet(backup: Backup) -> Wallet:
-    """Verify a backup's links and wallet, and return the wallet in its newest epoch. Raise BackupError."""
-    history = history_of(backup)
-    return wallet_in(history, validate_backup(with_joined(backup, history)))
 
 
 def wallet_in(history: History, wallet: Wallet) -> Wallet:

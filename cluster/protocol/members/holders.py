@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.key_holders import KeyHolders
-from cluster.protocol.members.limit import LIMIT as LIMIT  # noqa: PLC0414
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.members.targets import Target, first_target

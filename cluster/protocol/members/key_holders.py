@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.protocol.members.limit import LIMIT as LIMIT  # noqa: PLC0414
-
 __all__ = ["KeyHolders"]
 
 

@@ -12,7 +12,7 @@ from worlds.members import DAY_MS
 from assent._device.airgap.signer import AirGappedSigner
 from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin import node_changes
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.members.nodes import Exit
 
 

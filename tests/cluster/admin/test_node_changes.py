@@ -21,8 +21,8 @@ from cluster.admin.node_changes import UNREVIEWED, node_change
 from cluster.errors import Refused
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.members.describing import lines
-from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.key_holders import KeyHolders
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import encode

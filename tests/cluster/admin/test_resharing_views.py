@@ -25,7 +25,7 @@ from cluster.admin.requests import FreezeWallet, ListWallets, ThawWallet
 from cluster.admin.resharing_advice import for_absent
 from cluster.protocol.members.dealing_statements import Contributed
 from cluster.protocol.members.exchange import Offer
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.members import OtherRelease
 from cluster.protocol.records.clocks import RecoveredRecord

@@ -11,7 +11,7 @@ from worlds.seeded import SeededNodeWorld, entry
 
 from cluster.errors import StateError
 from cluster.process.backup_files import refresh_backups
-from cluster.protocol.members.copies import history_of, newest_wallet, open_backup
+from cluster.protocol.members.copies import history_of, open_backup
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import encode
@@ -59,7 +59,7 @@ def test_a_backup_says_which_shares_it_restores(world):
 
 def test_file_and_paper_give_the_wallet_in_its_newest_epoch(world):
     backup, wallet = open_backup(world.files["final"])
-    assert open_backup(printed(backup)) == (backup, wallet) and newest_wallet(backup) == wallet
+    assert open_backup(printed(backup)) == (backup, wallet)
     assert wallet.key.threshold_key == world.current(world.wallet).key.threshold_key
     assert (wallet.charter.t, wallet.first_charter.t, wallet.may_receive) == (3, 2, True)
     first = qr_parts(read_backup(world.files["first"])[0])
@@ -102,7 +102,7 @@ def test_a_wallet_of_later_nodes_is_refused_unless_verified_links_admit_them(wor
         backup, charter=encode(replace(charter, members=members)), joined=(*backup.joined, stranger)
     )
     with pytest.raises(BackupError, match="not a node of the cluster"):
-        newest_wallet(forged)
+        open_backup(printed(forged))
 
 
 def test_an_altered_share_link_is_refused(world):

@@ -13,7 +13,7 @@ from cluster.features.airgap.device.errors import signer_names
 from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings
 from cluster.features.airgap.protocol import bundled_members
 from cluster.protocol.members.dealing_statements import WalletCopy
-from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.limit import LIMIT
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.members.statements import read_statement
