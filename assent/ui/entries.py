@@ -46,8 +46,8 @@ _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
 class Entry(Struct, frozen=True):
     """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved.
 
-    `reason` is `refused` or `expired` if the payment is known to have failed for that reason. `channel_sats` is what
-    came or went through channels, which is in neither `sats` nor the balance, and `channel_fee_sats` what that cost.
+    `stage` is that of a payment which has moved no money, and else empty. `channel_sats` is what came or went through
+    channels, which is in neither `sats` nor the balance, and `channel_fee_sats` what that cost.
     """
 
     at_s: int
@@ -63,7 +63,7 @@ class Entry(Struct, frozen=True):
     address: str = ""
     note: str = ""
     approvers: tuple[str, ...] = ()
-    reason: str = ""
+    stage: str = ""
     channel_sats: int | None = None
     channel_fee_sats: int = 0
 
@@ -98,7 +98,7 @@ def entry_of(row: Row) -> Entry:
         address=row.address,
         note=row.note,
         approvers=row.approvers,
-        reason=row.reason if row.status == "failed" and row.reason in ("refused", "expired") else "",
+        stage=row.stage or "",
         channel_sats=None if msat is None else msat // 1000,
         channel_fee_sats=((row.channel_fee_msat or 0) + 500) // 1000,
     )

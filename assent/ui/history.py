@@ -25,6 +25,7 @@ from assent.ui.timeline import Timeline
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
+from cluster.protocol.requests.payment_stages import Stage
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["History"]
@@ -50,7 +51,7 @@ class _Loaded:
 
     def shown(self, entry: Entry) -> Entry:
         if self.is_unconfirmed and entry.unpaid_sats is not None and entry.status in NOT_PAID:
-            return replace(entry, status="cancelling", reason="")
+            return replace(entry, status="cancelling", stage=Stage.CANCELLING)
         return entry
 
 

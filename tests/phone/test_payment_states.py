@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
-from cluster.errors import Refused
+from cluster.errors import PeerError, Refused
 from cluster.protocol.records.payment_terms import Status
 from cluster.protocol.records.payments import StopReason
 from cluster.protocol.requests.conditions import PaymentCondition
@@ -314,3 +314,63 @@ def test_a_payment_that_the_history_has_confirmed_is_paid_and_cannot_be_cancelle
     at.phone.sees("Paid")
     at.phone.reads("Landlord")
     assert "Cancel payment" not in at.phone.text and "Speed up" not in at.phone.text
+
+
+def without_home(at, monkeypatch, holdings):
+    """Reopen the app with these stored holdings, while the first device is off."""
+
+    def unreachable(**_):
+        raise PeerError("it does not answer", code="first-device-unreachable")
+
+    acts = {"payment": unreachable, "holdings": lambda fresh, **_: unreachable() if fresh else holdings()}
+    monkeypatch.setattr(at.worker, "acts", at.worker.acts | acts)
+    at.opens("home")
+    at.phone.reload()
+
+
+def test_an_unconfirmed_cancellation_is_so_in_the_list_and_without_the_first_device(at, looked, monkeypatch):
+    payment, heading = STATES["cancelling"]
+    entry = reports.entry_of(payment, txid=reports.CANCEL.txid, sats=-520, fee_sats=520)
+    without_home(at, monkeypatch, reports.holdings(history=[entry], earlier=[payment]))
+    at.phone.reads("Being cancelled")
+    looked(at.phone, "history-cancelling")
+    at.phone.press("Landlord")
+    at.phone.sees(heading)
+    at.phone.reads("The payee may still get the money")
+    assert "Rent for January" in at.phone.text and reports.MINER in "".join(at.phone.text.split())
+
+
+def test_a_stored_entry_without_its_payment_says_what_is_missing_and_has_no_label_for_a_note(
+    at, looked, monkeypatch
+):
+    entry = reports.entry_of(reports.BROADCAST, label="Café Luna")
+    without_home(at, monkeypatch, reports.holdings(history=[entry]))
+    at.phone.press("Café Luna")
+    at.phone.reads("Its payee and other details are missing")
+    assert "Label:" in at.phone.text and "Note:" not in at.phone.text
+    looked(at.phone, "state-partial")
+
+
+def test_refusing_a_higher_fee_leaves_the_payment_sent_and_then_paid_by_those_who_signed(handler, looked):
+    at = handler()
+    view = at.asks()
+    bump = replace(reports.BUMP, txid=view.subject.spend.txid_hex, refused_by=("phone",))
+    approvals = reports.verdicts(home="approve", phone="refuse")
+    sent = replace(reports.BROADCAST, attempts=(reports.SENT, bump))
+
+    def report(payment, height):
+        holdings = reports.holdings(history=[reports.entry_of(payment, height=height)], earlier=[payment])
+        at.worker.acts |= {"holdings": holdings, "payment": lambda **_: reports.shown(payment)}
+
+    report(replace(sent, request_id=view.subject.request_id.hex(), approvals=approvals), None)
+    at.send("phone", view, yes=False)
+    at.opens("payment", request=view.subject.request_id.hex())
+    at.phone.sees("Sent, not confirmed yet")
+    at.phone.reads("Only a higher fee was refused, by you")
+    assert "Others may still approve the higher fee" in at.phone.text
+    looked(at.phone, "state-bump-refused")
+    report(replace(sent, status="confirmed", confirmations=1), 101)
+    at.phone.sees("Paid")
+    at.phone.reads("Approved by phone and home")
+    assert "Refused by" not in at.phone.text
+    looked(at.phone, "state-bump-refused-paid")

@@ -70,7 +70,13 @@ def in_todays_names(holdings):
             "reverted": state == "reverted",
         }
 
-    def overview(funds, tip_s, synced_s, history, **same):
+    def payment(approvals, **same):
+        for verdict in approvals:  # as in `--json`, only a person's reply has `approver`
+            assert verdict.pop("approver") is False
+        return same | {"approvals": approvals}
+
+    def overview(funds, tip_s, synced_s, history, payments, **same):
+        same["payments"] = [payment(**old) for old in payments]
         times = {"tip_time": tip_s or None, "synced_time": synced_s or None}
         return same | funds | times | {"history": [entry(**old) for old in history]}
 

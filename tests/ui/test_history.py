@@ -231,12 +231,10 @@ def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
             may_answer.set()
 
 
-def test_a_failed_payment_has_its_reason():
-    failed = (
-        {"status": "failed", "unpaid_sats": 5, "reason": it} for it in ("refused", "expired", "conflict")
-    )
+def test_an_unpaid_payment_has_its_stage():
+    failed = ({"status": "failed", "unpaid_sats": 5, "stage": it} for it in ("refused", "still-payable"))
     entries = found(History(FirstDevice(books(*failed))))["entries"]
-    assert [entry["reason"] for entry in entries] == ["", "expired", "refused"]
+    assert [entry["stage"] for entry in entries] == ["still-payable", "refused"]
 
 
 def test_money_in_channels_is_kept_apart():

@@ -41,7 +41,7 @@ REFUSED = {
     "at_s": NOW_S,
     "kind": "pay",
     "status": "failed",
-    "reason": "refused",
+    "stage": "refused",
     "sats": 0,
     "unpaid_sats": 7_000,
 }
@@ -154,6 +154,36 @@ def test_500_requests_leave_the_balance_and_the_freeze_in_sight_and_all_can_be_r
             page.reads(f"{older} older requests wait")
             page.press("Show more")
         eventually(lambda: page.run("document.querySelectorAll('.requests li').length") == 500)
+
+
+def test_a_cancellation_is_a_fee_and_its_payment_is_unsent_only_once_that_is_confirmed(monkeypatch):
+    def rows(status):
+        entries = [
+            Entry(NOW_S, "ca" * 32, status, "cancel", 0, 49_480, 520),
+            Entry(NOW_S, "ab" * 32, status, "pay", 0, 0, unpaid_sats=7_000, name="Acme", stage=status),
+        ]
+        monkeypatch.setitem(
+            REPLIES, "history", REPLIES["history"] | {"entries": to_builtins(entries), "count": 2}
+        )
+        page = browser.phone(server.new_link(), width=1280, height=800)
+        page.reads("Fee for cancelling a payment")
+        page.press("History")
+        page.reads("2 entries")
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / f"desk-{status}.png")
+        cells = (
+            "[...document.querySelectorAll('tbody :is(.how, .sum):not(.rest)')].map((one) => one.innerText)"
+        )
+        return [" ".join(cell.split()) for cell in page.run(cells)]
+
+    with served() as (server, browser):
+        assert rows("cancelling") == [
+            "Not confirmed",
+            "\N{MINUS SIGN}520 sat",
+            "Being cancelled",
+            "7 000 sat",
+        ]
+        assert rows("cancelled") == ["Confirmed", "\N{MINUS SIGN}520 sat", "Cancelled", "7 000 sat not sent"]
 
 
 def test_a_move_between_coins_and_a_channel_has_no_sign_and_its_cost_has_one(monkeypatch):

@@ -71,6 +71,6 @@ class KeptBooks:
 
 
 def _visible(entry):
-    """The page shows no balance beside a row that has moved no money. The export has no reasons and no controls."""
-    entry = entry | {"reason": "", "name": escape(entry["name"]), "note": escape(entry["note"])}
+    """The page shows no balance beside a row that has moved no money. The export has no stages and no controls."""
+    entry = entry | {"stage": "", "name": escape(entry["name"]), "note": escape(entry["note"])}
     return entry if entry["unpaid_sats"] is None else entry | {"balance_sats": None}

@@ -8,8 +8,8 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import MAX_NODES
-from cluster.protocol.records.payments import StopReason
 from cluster.protocol.requests.bounds import MAX_SATS, HexText, LongText, Sats, Seconds, ShortText, SignedSats
+from cluster.protocol.requests.payment_stages import Stage
 from cluster.protocol.requests.wallet_payloads import Payload
 
 __all__ = ["Number", "Row", "RowKind", "RowStatus"]
@@ -67,7 +67,7 @@ class Row(Payload, frozen=True, kw_only=True):
         sats: positive if the wallet received them.
         fee_sats: set on one row of each transaction whose fee the wallet paid.
         is_transaction: the row has confirmations, which are 0 without a `height`.
-        reason: why an unpaid payment was stopped.
+        stage: how far a payment has come that has moved no money.
         unpaid_sats: the amount of a payment or deposit that moved no money.
         channel_msat, channel_fee_msat: as `sats` and `fee_sats`, for money in channels, which is not in the balance.
     """
@@ -86,7 +86,7 @@ class Row(Payload, frozen=True, kw_only=True):
     approvers: Annotated[tuple[ShortText, ...], Meta(max_length=3 * MAX_NODES)] = ()
     is_transaction: bool = False
     height: Number | None = None
-    reason: StopReason | None = None
+    stage: Stage | None = None
     unpaid_sats: Sats | None = None
     channel_msat: _SignedMsat | None = None
     channel_fee_msat: _Msat | None = None

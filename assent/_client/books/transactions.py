@@ -13,14 +13,15 @@ from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signer_names, signers_of
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.channel_history import Movement
-from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
+from assent._client.payments.results.results import stored_info
 from assent._client.payments.wording import node_text
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
+from cluster.protocol.requests.payment_stages import stage_of
 from taproot import RECEIVE, WalletPath, script_to_address
 
 __all__ = ["RowMaker", "StoredTx"]
@@ -57,6 +58,7 @@ class RowMaker:
 
     def __init__(self, wallet: SyncedWallet, transfers: Mapping[bytes, Transfer]) -> None:
         self._transfers = transfers
+        self._ledger = wallet.ledger
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
         party = wallet.ledger.party
         first = wallet.known.wallet.first_charter
@@ -109,9 +111,9 @@ class RowMaker:
     def of_unpaid(self, state: PaymentState, payment: Payment) -> list[Row]:
         """Return the rows of a payment that has moved no money to its payees."""
         txid = state.paying_txid(payment)
-        stop = reported_stop(state, payment) if payment.channel is None else payment.stop
+        info = stored_info(self._ledger, state, payment)
         base = Row(kind=RowKind.PAY, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
-        base = replace(base, status=state.status(payment), reason=None if stop is None else stop.reason)
+        base = replace(base, status=info.status, stage=stage_of(info))
         base = self._named(base, payment)
         if payment.channel is not None:
             [payee] = payment.record.outputs

@@ -2,20 +2,24 @@
 import { hideable, isHidden } from "../amounts.mjs";
 import { address, amount, card, el, facts } from "../dom.mjs";
 import { has, t } from "../text.mjs";
+import { toneOf } from "../views/stages.mjs";
 import { moment, names, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 
 const isUnpaid = (entry) => entry.unpaid_sats !== null;
 const isByChannel = (entry) => typeof entry.channel_sats === "number";
 const isTransfer = (entry) => ["channel-open", "channel-close", "loop-out"].includes(entry.kind);
-const isCost = (entry) => ["channel-fee", "loop-out-fee"].includes(entry.kind);
+const isCost = (entry) => ["channel-fee", "loop-out-fee", "cancel", "consolidate"].includes(entry.kind);
 const feeOf = (entry) => entry.fee_sats + (entry.channel_fee_sats ?? 0);
 const moved = (entry) => (isCost(entry) ? -feeOf(entry) : (entry.channel_sats ?? entry.sats));
 const signOf = (entry) => (isTransfer(entry) || !moved(entry) ? "" : moved(entry) > 0 ? "+" : "−");
 const known = (key, fallback) => t(has(key) ? key : fallback);
 const kindOf = (entry) => known(`desk.kind.${entry.kind}`, "desk.kind.other");
 const when = (entry) => (entry.at_s ? moment(entry.at_s * 1000) : t("desk.entry.undated"));
-const statusOf = (entry) => known(`desk.status.${entry.reason || entry.status}`, "desk.status.unknown");
+// A cancellation's row has the status of the payment that it cancels, but stands for its own transaction.
+const stateOf = ({ kind, status }) => (kind !== "cancel" ? status : status === "cancelled" ? "confirmed" : "unconfirmed");
+const statusOf = (entry) => (entry.stage ? t(`stage.${entry.stage}.short`) : known(`desk.status.${stateOf(entry)}`, "desk.status.unknown"));
+const isUndecided = ({ stage }) => stage && (toneOf(stage) !== "stopped" || stage === "perhaps-paid");
 const TONES = { confirmed: "good", failed: "bad", reverted: "bad", withdrawn: "off", cancelled: "off" };
 
 export const pill = (tone, text) => el("span", { class: `pill ${tone}` }, text);
@@ -29,7 +33,7 @@ export const totalsOf = (found) => [
 
 // A payment that has moved no money has no sign, so that it does not look like a debit.
 function sum(entry) {
-  if (isUnpaid(entry)) return [el("span", { class: "soft" }, hideable(entry.unpaid_sats)), el("small", {}, t(entry.kind === "deposit" ? "desk.entry.not-received" : "desk.entry.not-sent"))];
+  if (isUnpaid(entry)) return [el("span", { class: "soft" }, hideable(entry.unpaid_sats)), !isUndecided(entry) && el("small", {}, t(entry.kind === "deposit" ? "desk.entry.not-received" : "desk.entry.not-sent"))];
   const sign = isHidden() ? "" : signOf(entry);
   return [
     el("span", { class: signOf(entry) === "+" && "gain" }, sign, hideable(Math.abs(moved(entry)))),
@@ -45,7 +49,7 @@ function line(entry, open, hasBalance) {
     el("td", { class: "what" }, el("button", { type: "button", class: "bare" },
       el("bdi", {}, payee || kindOf(entry)), " ", more && el("small", {}, el("bdi", {}, more)))),
     el("td", { class: "when" }, when(entry)),
-    el("td", { class: "how" }, pill(TONES[entry.status] ?? "wait", statusOf(entry))),
+    el("td", { class: "how" }, pill((!isUndecided(entry) && TONES[stateOf(entry)]) || "wait", statusOf(entry))),
     el("td", { class: "sum" }, sum(entry)),
     hasBalance && el("td", { class: "sum rest soft" }, !isUnpaid(entry) && hideable(entry.balance_sats)));
 }
@@ -62,7 +66,7 @@ export function entryTable(app, wallet, entries, { hasBalance = false } = {}) {
 
 export function entry(app, { entry: shown }) {
   const said = (text) => text && el("bdi", {}, visible(text));
-  const lead = isUnpaid(shown) ? "unpaid" : isTransfer(shown) ? "transfer" : isByChannel(shown) ? "by-channel" : shown.status === "confirmed" ? "confirmed" : "unconfirmed";
+  const lead = isUnpaid(shown) ? "unpaid" : isTransfer(shown) ? "transfer" : isByChannel(shown) ? "by-channel" : stateOf(shown) === "confirmed" ? "confirmed" : "unconfirmed";
   return {
     title: kindOf(shown),
     lead: t(`desk.entry.${lead}`),

@@ -104,6 +104,9 @@ function refusedChange({ payment, request, isSigned }) {
   return who && notice("info", t(`payment.change-refused.${change.role === "cancel" ? "cancel" : "bump"}`, { who }));
 }
 
+const changeWaits = ({ stage, request }) =>
+  (stage === "cancelling" ? "payment.cancel-waits" : request && isRefusedHere(request) ? "payment.bump-waits.others" : "payment.bump-waits");
+
 // A refusal or a cancellation stops a payment only at the devices that have it.
 function receipts(key, confirmed = [], unconfirmed = []) {
   const lines = [
@@ -221,8 +224,8 @@ export async function payment(app, args, isOld) {
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
       (awaitsAbsent(one) || mustBeCarried(one)) && carrying(app, one),
       offersFreeze(one) && freezeButton(app, one),
-      awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
-      one.fault && (one.payment || one.entry) && notice("warn", t(one.payment ? "history.old" : "payment.partial", { first: firstDevice() }), " ", one.fault),
+      awaitsChange && notice("wait", [t(changeWaits(one)), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
+      one.fault && (one.payment || one.entry) && notice("warn", t(one.id && !one.payment ? "payment.partial" : "history.old", { first: firstDevice() }), " ", one.fault),
       one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
       summary(one, one.sats > 0 && fiat(one.sats, await price(app))),
       timeline(awaitsChange ? { ...one, answers: undefined } : one),

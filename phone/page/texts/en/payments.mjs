@@ -189,6 +189,7 @@ export default {
   "payment.change-refused.you": "you",
   "payment.reported": "The status comes from {first}. This device cannot check it.",
   "payment.bump-waits": "The higher fee waits for approval. Keep this app open until it is signed.",
+  "payment.bump-waits.others": "Others may still approve the higher fee.",
   "payment.cancel-waits": "The cancellation waits for approval, like any payment.",
   "payment.elsewhere": "It can be sped up or cancelled on {name}, where it was started.",
   "payment.review": "Review it",
