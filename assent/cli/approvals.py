@@ -142,8 +142,8 @@ def refuse(call: Call, *, subject: str, out: Path | None, gatherer: str) -> None
     """Reject a payment, a payee, a wallet, or a change of policy or members.
 
     ID is as for `assent approve`. Refusing this device's own proposal withdraws it. A running node needs no
-    passphrase to refuse. If all devices are yours, the passphrase or an unlocked terminal also withdraws a refused
-    payment, unless it is a sweep, a wallet move or a rescue.
+    passphrase to refuse. If all devices are yours, the wallet service also withdraws a refused payment, unless it is
+    a sweep, a wallet move or a rescue. Without the service, that takes the passphrase.
 
     \b
     Examples:

@@ -143,26 +143,12 @@ def test_an_unlocked_terminal_still_needs_the_passphrase_to_approve(desk):
 
 
 @pytest.mark.parametrize("name", ["home", "phone"])
-def test_a_refusal_with_the_passphrase_frees_the_coins_and_ends_the_other_question(desk, name):
+def test_a_refusal_frees_the_coins_and_ends_the_other_question(desk, name):
     available_sats = desk.json("home", "balance")["available_sats"]
     request_id = desk.starts(f"0.0021{len(name)}btc")
-    at = desk.shell(name, ["refuse", request_id])
-    at.answer("Passphrase: ", f"the passphrase of {name}")
-    assert at.end() == 0 and desk.status() == "withdrawn", at.screen
+    assert desk.json(name, "refuse", request_id)["withdrawn"] == desk.owner.payment()["id"]
     assert desk.json("home", "balance")["available_sats"] == available_sats
     eventually(lambda: not desk.asks("home", request_id) and not desk.asks("phone", request_id))
-
-
-@pytest.mark.parametrize("name", ["home", "phone"])
-def test_without_the_passphrase_a_refusal_is_one_vote(desk, name):
-    request_id = desk.starts(f"0.0022{len(name)}btc")
-    assert "withdrawn" not in desk.json(name, "refuse", request_id)
-    assert "withdrawn" not in desk.json(name, "refuse", request_id, *desk.file(name, "a wrong one"))
-    at = desk.shell(name, ["refuse", request_id])
-    at.see("Passphrase: ")
-    at.type("\x03", end="")
-    assert at.end() == 0 and desk.status() == "awaiting_approval", at.screen
-    assert desk.json(name, "refuse", request_id, *desk.file(name))["withdrawn"] == desk.owner.payment()["id"]
 
 
 @pytest.mark.parametrize("name", ["home", "phone"])

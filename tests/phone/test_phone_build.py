@@ -27,6 +27,16 @@ def test_the_stand_in_has_all_that_is_asked_of_wally() -> None:
     assert set() < used(r"\bwallycore\.(\w+)") <= set(re.findall(r"^(?:def )?(\w+)", text, re.MULTILINE))
 
 
+def test_no_call_of_wally_needs_the_tables_that_the_build_removes() -> None:
+    text = (ROOT / "phone/standins/wallycore.py").read_text(encoding="utf-8")
+    called = set(re.findall(r"^def ([a-z]\w+)", text, re.MULTILINE))
+    harmless = (
+        r"(tx|psbt)_(get_\w+|output_get_\w+|from_bytes|to_bytes|extract|signing_cache_enable)|addr\w+|base\w+"
+    )
+    others = {name for name in called if not re.fullmatch(harmless, name)}
+    assert others == {"map_from_dict", "hash160", "ec_public_key_from_private_key"}
+
+
 def test_the_library_exports_all_that_is_asked_of_it() -> None:
     exports = (ROOT / "phone/native/exports.txt").read_text(encoding="ascii").split()
     assert set() < used(r"\blib\.(secp256k1_\w+)") <= set(exports)

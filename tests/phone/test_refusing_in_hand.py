@@ -49,19 +49,7 @@ def test_refuse_and_cancel_frees_the_coin_and_a_refusal_elsewhere_takes_more_tha
     request = paying.see(r"request (\w{16})")[1]
     refused = held.devices.run("offline", "refuse", request)
     assert "you refused 300" in refused.stderr
-    assert "`assent cancel " in refused.stderr
-    phone.reads("you refused this payment on offline")
-    looked(phone, "refused-elsewhere")
-    assert "you refused this payment on offline" in held.devices.run("home", "explain", request).stdout
-    phone.press("Approve")
-    phone.at("overrule")
-    phone.press("Send anyway")
-    phone.reads("Tick the box first")
-    looked(phone, "overrule")
-    phone.press("Do not send")
-    phone.at("approval")
-    phone.press("Refuse")  # two refusals end it, so there may be nothing left to cancel
-    phone.at("payment", STARTS_S)
+    assert "is withdrawn, and its coins are free" in refused.stderr
     assert paying.end() != 0
 
     phone.run("void dispatchEvent(new PopStateEvent('popstate', { state: { name: 'home', args: {} } }))")
@@ -74,6 +62,9 @@ def test_refuse_and_cancel_frees_the_coin_and_a_refusal_elsewhere_takes_more_tha
     phone.reads("to this payee on offline")
     phone.press("Send")
     phone.at("overrule-draft")
+    phone.press("Send anyway")
+    phone.reads("Tick the box first")
+    looked(phone, "overrule")
     phone.tick("The refusal was a mistake")
     phone.press("Send anyway")
     phone.at("payment", STARTS_S)

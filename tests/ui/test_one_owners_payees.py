@@ -102,22 +102,16 @@ def test_two_days_later_it_is_paid_by_name_without_a_question(solo, opens):
     solo.btcd.mine(1)
 
 
-def test_the_dialog_after_a_refusal_says_that_the_refusal_stands(solo, opens):
+def test_a_refusal_frees_the_coins_without_a_dialog(solo, opens):
     desk = solo.desk("home")
     draft = desk("draft", wallet="savings", to=address("Stranger"), amount="1200000 sat")
     desk("pay", spend=draft["spend"], secret=desk.secret())
     laptop = opens("laptop", "Review")
     laptop.at("approval")
     laptop.press("Refuse")
-    laptop.reads("You have refused it")
-    assert "frees its coins" in laptop.text
-    look(laptop, "solo-refused")
-    laptop.press("Not now")
-    laptop.sees("You refused it")
-    laptop.press("Cancel payment")
-    laptop.at("cancel")
-    confirms(laptop, "laptop")
     laptop.sees("Cancelled, not sent")
+    look(laptop, "solo-refused")
+    assert desk("holdings", wallet="savings", fresh=True)["reserved_sats"] == 0
 
 
 def test_a_lower_limit_stays_in_view_while_another_device_keeps_the_old_one(opens):

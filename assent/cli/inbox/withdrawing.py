@@ -1,8 +1,10 @@
-"""Withdraws a payment after `assent refuse`, with the proof that `assent cancel` needs."""
+"""Sees a sole owner's payment withdrawn after `assent refuse`. The wallet service does that, if it runs."""
 
 from __future__ import annotations
 
 import sys
+import time
+from collections.abc import Callable
 from contextlib import suppress
 
 import click
@@ -11,8 +13,10 @@ from assent._client.datadir.records import wallets_of_client
 from assent._client.payment_state.model import Status
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.refused_here import WITHDRAWN_BY_REFUSAL, plan_withdrawal
+from assent._client.payments.driving.waiting import has_service
+from assent._client.payments.results.listing import find_payment
 from assent._client.payments.results.results import PaymentInfo
-from assent._client.relayed.connection import OwnerProof, ServiceConnection
+from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.reading import fetch_payments
 from assent._client.session import ClientSession
 from assent._client.syncing.state import open_wallet
@@ -22,15 +26,14 @@ from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.money.options import is_relayed
 from assent.cli.money.paying import is_started_by_hand
 from assent.cli.money.results import late_signature_text
-from assent.cli.owner import owner_signer
 from assent.events import Level, ignore
 from cluster.admin.pending import RequestShown
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.process.party import opened
-from cluster.protocol.requests.phone_requests import expect
-from cluster.protocol.requests.wallet_payloads import Accepted, ConfirmDraft, DraftCancel, Drafted
 
 __all__ = ["is_withdrawn", "withdraw_refused", "withdrawal_text"]
+
+_LOOKS, _PAUSE_S = 12, 0.25
 
 
 def withdraw_refused(call: Call, request: RequestShown) -> PaymentInfo | None:
@@ -73,9 +76,11 @@ def _here(call: Call, request: RequestShown) -> PaymentInfo | None:
         book = wallets_of_client(party)
         known = wallet_with_payment(party, book, request.wallet or "", None)
         with open_wallet(ignore, party.datadir, known, party) as wallet:
+            party.leave()
+            if has_service(wallet):
+                return _await_service(lambda: find_payment(wallet, request.txid or ""))
             if (planner := plan_withdrawal(wallet, request.id)) is None:
                 return None
-            party.leave()
             keys = terminal_keys(party) if call.passphrase.asks else None
             if keys is None and not _may_read_passphrase(call):
                 return None
@@ -85,16 +90,16 @@ def _here(call: Call, request: RequestShown) -> PaymentInfo | None:
 
 
 def _at_first_device(call: Call, request: RequestShown) -> PaymentInfo | None:
-    """Ask the wallet service, which decides whether this device may withdraw the payment."""
     service = ServiceConnection.open(call.locate(), request.wallet or "")
-    proof = service.terminal_proof() if call.passphrase.asks else None
-    payment = next(iter(fetch_payments(service, request.id, 0)[0]), None)
-    if payment is None or payment.kind not in WITHDRAWN_BY_REFUSAL:
-        return None
-    if (payment.status, payment.txid) != ("awaiting_approval", request.txid):
-        return None
-    drafted = service.ask(DraftCancel(payment.id), Drafted)
-    if drafted.psbt or (proof is None and not _may_read_passphrase(call)):
-        return None
-    proof = proof or OwnerProof(signer=owner_signer(call, service.node))
-    return expect(service.call(ConfirmDraft(drafted.token), proof)[1], Accepted).payment
+    return _await_service(lambda: fetch_payments(service, request.id, 0)[0][0])
+
+
+def _await_service(fetch: Callable[[], PaymentInfo]) -> PaymentInfo | None:
+    """Return a payment once the service has stopped it, or None if that does not happen within a few seconds."""
+    for _ in range(_LOOKS):
+        if (
+            payment := fetch()
+        ).status is not Status.AWAITING_APPROVAL or payment.kind not in WITHDRAWN_BY_REFUSAL:
+            break
+        time.sleep(_PAUSE_S)
+    return payment if is_withdrawn(payment) else None

@@ -75,15 +75,15 @@ class DeskApp extends App {
 
   openPayment = (wallet, payment) => this.go("payment", { wallet, id: payment });
 
-  // Without `words` of its own, the dialog is named after the button that opened it.
-  passkey(words) {
+  // The dialog is named after the button that opened it.
+  passkey() {
     const shown = document.querySelector("main time[data-confirms]")?.dateTime;
     const title = document.querySelector("main button.busy")?.textContent ?? t("desk.passphrase.confirm");
-    return askPassphrase(this, words ?? { title }, shown && Date.parse(shown));
+    return askPassphrase(this, title, shown && Date.parse(shown));
   }
 
   async connect(title) {
-    await this.phone.act("live", { secret: await askPassphrase(this, { title }) });
+    await this.phone.act("live", { secret: await askPassphrase(this, title) });
     await this.look();
   }
 

@@ -9,8 +9,8 @@ function reworded({ code, facts, message }) {
   return new Failure(code === "passphrase-paused" ? t("desk.passphrase.paused", { wait }) : message, { code, field: "passphrase" });
 }
 
-// `title` names the action, `no` labels the button that declines it, and `shownMs` is a date on the page that the passphrase also confirms.
-export function askPassphrase(app, { title, text, no = t("do.cancel") }, shownMs) {
+// `title` names the action, and `shownMs` is a date on the page that the passphrase also confirms.
+export function askPassphrase(app, title, shownMs) {
   return new Promise((resolve, reject) => {
     const confirm = button(t("desk.passphrase.confirm"), async () => {
       const input = dialog.querySelector("input"), passphrase = input.value;
@@ -23,9 +23,8 @@ export function askPassphrase(app, { title, text, no = t("do.cancel") }, shownMs
     const onkeydown = ({ key }) => key === "Enter" && confirm.click();
     const dialog = el("dialog", { "aria-labelledby": "passphrase-title" },
       el("h2", { id: "passphrase-title" }, title),
-      text && el("p", {}, text),
       field("passphrase", t("desk.passphrase.label", { name: app.state.name }), t(app.condition.line === "locked" ? "desk.passphrase.hint.unlock" : "desk.passphrase.hint"), { type: "password", onkeydown }),
-      el("div", { class: "pair even" }, button(no, () => dialog.close(), "no"), confirm));
+      el("div", { class: "pair even" }, button(t("do.cancel"), () => dialog.close(), "no"), confirm));
     dialog.addEventListener("close", () => {
       dialog.remove();
       reject(new Failure(t("desk.passphrase.cancelled"), { code: "not-confirmed" }));

@@ -1,9 +1,8 @@
-// The step between a refusal on another device and the passkey, and refusing a request, which can also withdraw its payment.
-import { button, card, el, succeeded } from "../dom.mjs";
+// The step between a refusal on another device and the passkey, and refusing a request.
+import { button, card, el } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { firstDevice } from "../words.mjs";
-import { forgetPayment } from "./payment-facts.mjs";
 import { payees, warnings } from "./spend.mjs";
 
 export const isRefusedElsewhere = (one) => Boolean(one.warning_kinds?.includes("elsewhere"));
@@ -41,20 +40,5 @@ export async function cancelRefused(app, request) {
   if (draft) await app.go("cancel", draft);
 }
 
-// A sole owner's refusal also withdraws the payment, which takes the passkey as every cancellation does. If that fails
-// or is declined, the refusal stands, and the payment's view offers the cancellation.
-export async function refuse(app, request) {
-  await app.ask({ do: "answer", id: request.id, yes: false });
-  if (!request.may_cancel) return;
-  try {
-    const draft = await draftCancel(app, request);
-    if (!draft || draft.on_chain) return;
-    const words = { title: t("refusing.done"), text: t("refusing.done.text"), no: t("refusing.later") };
-    if (!app.state.desk) succeeded(`${words.title} ${words.text}`); // a phone's own prompt takes no text
-    const { payment } = await app.phone.act("pay", { spend: draft.spend, secret: await app.passkey(words) });
-    forgetPayment(payment);
-    app.chores.reset();
-  } catch {
-    // The next view says that the payment still waits.
-  }
-}
+// The first device withdraws a sole owner's refused payment by itself, as soon as it learns of the refusal.
+export const refuse = (app, request) => app.ask({ do: "answer", id: request.id, yes: false });

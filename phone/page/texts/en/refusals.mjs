@@ -7,8 +7,4 @@ export default {
   "overrule.unsure": "Tick the box first, or go back.",
   "overrule.send": "Send anyway",
   "overrule.back": "Do not send",
-  "refusing.done": "You have refused it.",
-  "refusing.done.text": "Confirm to cancel the payment too, which frees its coins. Otherwise your refusal stands, but other devices may still sign it.",
-  "refusing.later": "Not now",
-  "refusing.not-here": "It is refused, but cannot be cancelled from here. Cancel it on {first} to free its coins.",
 };
