@@ -110,8 +110,8 @@ def restored(alone, monkeypatch) -> Offices:
     alone.signed(0, 30_000, by="client")
     alone.silence("coord")
     clock = SimpleNamespace(monotonic=lambda: alone.world.now.monotonic_ms / 1000)
-    for module in ("holding", "retrying"):
-        monkeypatch.setattr(f"assent.service.{module}.time", clock)
+    for module in ("service.holding", "_client.retrying"):
+        monkeypatch.setattr(f"assent.{module}.time", clock)
     monkeypatch.setattr("assent._client.requests.node_activity.node_beside", lambda _: None)
     monkeypatch.setattr("assent._client.payments.commands.missed_requests._service_run", lambda _: "run")
     return alone

@@ -178,13 +178,15 @@ class Attempt:
         extended_ms = self.record.at_ms + LONG_LIFE_MS if self.is_delayed else 0
         return max(self.record.deadline_ms, extended_ms) + self.shift_ms
 
-    @property
-    def needs_longer_request(self) -> bool:
-        """True if a policy delays the attempt, and its request expires well before the extended deadline.
+    def needs_longer_request(self, now_ms: int) -> bool:
+        """Return True if a policy delays the attempt, and its request expires well before the extended deadline.
 
         A node's delay runs only while a request is open, so the longer one must arrive before this one expires.
+        No request can outlast a week from now, also if the clock was set back since the draft.
         """
-        enough_ms = self.record.at_ms + LONG_LIFE_MS + self.shift_ms - _REQUEST_SLACK_MS
+        is_from_future = self.record.at_ms + self.shift_ms > now_ms
+        start_ms = now_ms - _LIFE_MS if is_from_future else self.record.at_ms + self.shift_ms
+        enough_ms = start_ms + LONG_LIFE_MS - _REQUEST_SLACK_MS
         return self.is_delayed and self.request is not None and self.request.expires_ms < enough_ms
 
 

@@ -13,33 +13,21 @@ from msgspec.structs import replace
 
 from assent._client.events import CoinsSpent, ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
-from assent._client.payment_state.model import HOLDING, Status
+from assent._client.payment_state.model import HOLDING
 from assent._client.payments.commands.dry_run import Preview
 from assent._client.payments.events import InvoiceDescribed, WithdrawalPlanned
 from assent._client.payments.order import Order
 from assent._client.payments.planning.needs import report_needs
 from assent._client.payments.results.results import Outcome, PaymentResult, outcome_of
+from assent._client.payments.results.waits import waits_of
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
-from assent._client.signing.events import (
-    ActsAwaited,
-    ApprovalAwaited,
-    NodeDelays,
-    NodeHolds,
-    NodeRefused,
-    NodeReported,
-    NumberNeeded,
-    RequestIdentified,
-    needs_owner,
-)
-from assent._client.signing.verdict_words import decided, wait_left
 from assent.events import Event, Level, Progress
 from cluster.admin.pending import RequestShown
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.payment_results import PaymentInfo
@@ -298,7 +286,7 @@ class RelayedCommand:
     def _result(self, standing: Standing, late_s: float) -> PaymentResult | None:
         """Return the command's result, or None while it should go on waiting. Raise if the wait ends unpaid."""
         self.payment = payment = standing.result.payment
-        self._report(*_waits(payment), *_signers_awaited(payment))
+        self._report(*waits_of(payment))
         if standing.unsent is None:
             if late_s < 0 and payment.status in HOLDING:
                 self._report(ConfirmationAwaited())
@@ -377,35 +365,3 @@ def _check(subject: Subject, order: Order) -> None:
 
 def _txid(subject: Subject | None) -> str:
     return "" if subject is None else subject.spend.txid_hex
-
-
-def _waits(payment: PaymentInfo) -> Iterator[Event]:
-    """Yield an event for each node that has not approved the open request, and what its owner needs to approve."""
-    held_up = [said for said in payment.approvals if said.decision not in (None, "approve")]
-    if payment.request_id is None or not held_up:
-        return
-    request_id = bytes.fromhex(payment.request_id)
-    yield RequestIdentified(request_id)
-    awaited = payment.explanation if payment.status is Status.AWAITING_APPROVAL else ""
-    for said in held_up:
-        if said.decision == "ask" and awaited and not needs_owner(said.codes):
-            yield NodeHolds(said.node, decided(Decision.ASK, said.codes))
-        elif said.decision == "ask":
-            yield ApprovalAwaited(said.node, said.codes, request_id)
-        elif said.decision == "wait":
-            yield NodeDelays(said.node, said.codes, request_id)
-        else:
-            yield NodeRefused(said.node, said.codes)
-    if awaited:
-        yield ActsAwaited(awaited, payment.deadline_ms)
-    if payment.number is not None and any(
-        said.decision == "ask" and needs_owner(said.codes) for said in held_up
-    ):
-        yield NumberNeeded(request_id, is_certain=False)
-
-
-def _signers_awaited(payment: PaymentInfo) -> Iterator[Event]:
-    """Yield how long each approving node still waits for the signers that its policy names."""
-    for said in payment.approvals if payment.request_id is not None else ():
-        if said.decision == "approve" and (wait := wait_left(said.wait_left_s)):
-            yield NodeReported(said.node, wait)

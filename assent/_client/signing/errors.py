@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 
 from assent._client.signing.forbidden import forbidden_error, forbidden_outputs, is_about_the_sender
 from assent._client.signing.remedies import REMEDIES, busy_advice, remedy_for
@@ -24,6 +25,9 @@ RESUME = "run the same command again to resume"
 
 SENDER_REFUSED = "sender_refused"
 """The fact of a refusal whose only cause is that the client's key is suspended or removed."""
+
+_MOST_SEARCHED = 10
+"""With more nodes, only the likeliest quorums are tried, so finding none proves nothing."""
 
 
 def outcome_error(
@@ -80,8 +84,12 @@ def outcome_error(
 
 
 def blocking_refusal(view: SigningView, verdicts: Verdicts) -> Refused | None:
-    """Return the error for an open request if its signed verdicts show that every quorum needs a refuser."""
-    still = verdicts.still_needed(view) if verdicts.names(Decision.REFUSE) else None
+    """Return the error for an open request if unexpired verdicts show that every quorum needs a refuser."""
+    if not verdicts.names(Decision.REFUSE) or len(view.subject.route.nodes) > _MOST_SEARCHED:
+        return None
+    now_ms = now().wall_ms
+    current = {key: it for key, it in view.nodes.items() if it.verdict and it.verdict.expires_at_ms >= now_ms}
+    still = verdicts.still_needed(replace(view, nodes=current))
     if still is None or not still.is_blocked:
         return None
     refusal = _refusal(view, verdicts)

@@ -103,6 +103,7 @@ class FollowedRequests:
         }
         for request_id in self._views.keys() & {only} if only else self._views:
             if (view := self._views[request_id]).subject.wallet.wallet_id == wallet_id:
+                view.resend_if_lost()  # that is no failure
                 if self._has_changed(request_id):
                     self._news[request_id] = self._facts(view), self._news_of(view)
                 news[request_id] = self._news[request_id][1]

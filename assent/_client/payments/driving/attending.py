@@ -17,14 +17,14 @@ from assent._client.signing.followed_requests import FollowedRequests, RequestNe
 from assent._client.signing.signing import Followed, RequestToSend
 from assent._client.signing.verdicts import node_verdict, report_news
 from assent._client.syncing.state import SyncedWallet
-from cluster.errors import Waiting
+from cluster.errors import PeerError, Waiting
 from cluster.process.device_connection import ClientConnection
 from cluster.protocol.messages.kinds import Decision
 
 __all__ = ["AttendedRequests"]
 
 _VERDICTS_S = 15.0
-"""How long the nodes get after the start and after each new approval, even if the caller does not want to wait."""
+"""How long the nodes get after the greeting and after each new approval, even if the caller does not want to wait."""
 
 _LOOK_EVERY_S = 1.0
 
@@ -41,7 +41,8 @@ class AttendedRequests:
         self._stack = stack
         self._link: tuple[ClientConnection, FollowedRequests] | None = None
         self._shown: Followed | None = None
-        self._approvals: set[str] = set()
+        self._approvals: set[str] | None = None
+        """The nodes that have approved, or None until a coordinator has answered."""
         self._advised = ""
         self._end_s = deadline
 
@@ -78,14 +79,16 @@ class AttendedRequests:
         if attempt.request.id in requests.held:
             with self._wallet.locks.released():
                 keep(self._client.party)
-            if has_step():  # such as a cancellation during that wait
-                return True
+            with self._wallet.ledger.locked():  # this reads a cancellation that came during that wait
+                if has_step():
+                    return True
             requests.send_due()
         if (view := connection.client.signing.get(attempt.request.id)) is None:
             return False
         if self._shown is None or self._shown.view is not view:
             self._shown = Followed.of(self._client, view)
             self._end_s = max(self._deadline, time.monotonic() + _VERDICTS_S)
+            self._approvals = None
         self._wait(connection, self._shown, payment, attempt, has_step)
         return True
 
@@ -102,24 +105,31 @@ class AttendedRequests:
 
         def needs_round() -> bool:
             nonlocal look_at, is_step_due
+            now_ms = self._wallet.ledger.now_ms()
             verdicts = [node_verdict("", node) for node in view.nodes.values()]
-            if view.open and with_delay(payment, attempt, verdicts).needs_longer_request:
+            if view.open and with_delay(payment, attempt, verdicts).needs_longer_request(now_ms):
                 is_step_due = True
-            elif time.monotonic() >= look_at:
+            elif time.monotonic() >= look_at and self._approvals is not None:
                 look_at, is_step_due = time.monotonic() + _LOOK_EVERY_S, has_step()
             return is_step_due
 
         end_s = 0.0
         while end_s < self._end_s and not is_step_due:  # each approval gives the nodes more time
             end_s = self._end_s
-            shown.wait(
-                client,
-                connection,
-                end_s - time.monotonic(),
-                offline=offline,
-                until=lambda: self._has_waited_enough(shown, payment),
-                is_outdated=needs_round,
-            )
+            try:
+                shown.wait(
+                    client,
+                    connection,
+                    end_s - time.monotonic(),
+                    offline=offline,
+                    until=lambda: self._has_waited_enough(shown, payment),
+                    is_outdated=needs_round,
+                )
+            except PeerError:
+                if not connection.client.cluster.heard or connection.are_all_refused():
+                    raise
+                if time.monotonic() < end_s:
+                    end_s = 0.0  # the coordinator may be restarting
         if view.final is not None or view.parts:
             client.progress(shown.signed_event(client))
             if view.final is None:
@@ -138,9 +148,10 @@ class AttendedRequests:
         if self._advised not in ("", before) and verdicts.willing():
             self._client.progress(RemedyKnown(self._advised))
         needs_people = _waits_for_people(shown)
-        if new := set(verdicts.names(Decision.APPROVE)) - self._approvals:
-            self._approvals |= new
-            self._end_s = self._end_s if needs_people else max(self._end_s, now_s + _VERDICTS_S)
+        approvals = set(verdicts.names(Decision.APPROVE))
+        if not needs_people and (self._approvals is None or approvals - self._approvals):
+            self._end_s = max(self._end_s, now_s + _VERDICTS_S)
+        self._approvals = approvals.union(self._approvals or ())
         return needs_people and now_s >= self._deadline
 
 

@@ -76,7 +76,8 @@ class OwnRounds:
         given_up: ClusterError | None = None
         txid = attempt.txid if (attempt := self._unsigned()) else b""
         while (attempt := self._unsigned(txid)) is not None:
-            if given_up is not None and attempt.request == request and not attempt.needs_longer_request:
+            is_same = attempt.request == request and not attempt.needs_longer_request(self._state.now_ms)
+            if given_up is not None and is_same:
                 self._raise(Action.REQUEST, given_up)
                 return False
             request = attempt.request

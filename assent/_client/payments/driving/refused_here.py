@@ -68,12 +68,15 @@ def withdraw_if_refused(
 ) -> None:
     """Withdraw the payment of a request that the owners of these nodes have refused, if they are one person."""
     party, planner = wallet.ledger.party, plan_withdrawal(wallet, request_id.hex())
-    if party is None or planner is None or not is_shared_withdrawal(wallet, plan := planner(None)):
+    if party is None or planner is None:
         return
-    barred = barred_parties(party.datadir)
-    if any(node.name in refusers and node.identity not in barred for node in party.need_roster().nodes):
-        with suppress(Refused):  # it was signed or stopped meanwhile
-            commit(wallet, plan, planner, authority, was_shown=False)
+    with suppress(Refused):  # it was signed or stopped meanwhile
+        if is_shared_withdrawal(wallet, plan := planner(None)):
+            barred = barred_parties(party.datadir)
+            if any(
+                node.name in refusers and node.identity not in barred for node in party.need_roster().nodes
+            ):
+                commit(wallet, plan, planner, authority, was_shown=False)
 
 
 def is_shared_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:

@@ -72,18 +72,19 @@ class Signer:
             self.requests.send(gathered)
 
     def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> Sequence[NodeVerdict]:
-        """Send or resume an attempt's request, or else store and return its verdicts. Raise if it has failed."""
+        """Send or resume an attempt's request, or else store its verdicts, and return them. Raise if it has failed."""
         ledger = self.wallet.ledger
         request_id = self._request_id(attempt)
         news = self.requests.news(ledger.wallet_id, request_id).get(request_id) if request_id else None
         if news is not None and news.error is None:
             attempt = with_delay(payment, attempt, news.verdicts)
-        if news is None or attempt.needs_longer_request:
+        needs_longer = attempt.needs_longer_request(ledger.now_ms())
+        if news is None or needs_longer:
             with as_usage_error():
                 subject.tasks(frozenset())  # the second parser must agree before anybody is asked
             request = RequestToSend(
                 subject,
-                None if attempt.needs_longer_request else open_request(self.wallet, attempt),
+                None if needs_longer else open_request(self.wallet, attempt),
                 max(1, min(attempt.deadline_ms - ledger.now_ms(), LONG_LIFE_MS) // 1000),
                 payment.is_urgent(attempt),
             )
@@ -91,7 +92,7 @@ class Signer:
                 self.requests.send([request])
             else:
                 self._gathered.append(request)
-            return ()
+            return attempt.verdicts
         _store_verdicts(ledger, payment, attempt, news.verdicts)
         ledger.record_facts()
         if news.error is not None:
@@ -112,7 +113,8 @@ class Signer:
                 news = by_request.get(self._request_id(attempt))
                 if news is None or news.error is not None:
                     continue
-                if not (current := with_delay(payment, attempt, news.verdicts)).needs_longer_request:
+                current = with_delay(payment, attempt, news.verdicts)
+                if not current.needs_longer_request(ledger.now_ms()):
                     _store_verdicts(ledger, payment, current, news.verdicts)
                     stored.add(payment.id)
         ledger.record_facts()
@@ -129,7 +131,7 @@ class Signer:
         """Return True if `request` has something to do for an attempt."""
         request_id = self._request_id(attempt)
         news = self.requests.news(self.wallet.ledger.wallet_id, request_id) if request_id else {}
-        return _is_new(news.get(request_id), attempt)
+        return _is_new(news.get(request_id), attempt, self.wallet.ledger.now_ms())
 
     def with_news(self, state: PaymentState) -> list[tuple[Payment, Attempt]]:
         """Return the attempts for which `request` has something to do, and stop following all unwanted requests."""
@@ -146,7 +148,7 @@ class Signer:
             (p, attempt)
             for p, attempt in unsigned
             if attempt.txid not in self._paused_until
-            and _is_new(news.get(self._request_id(attempt)), attempt)
+            and _is_new(news.get(self._request_id(attempt)), attempt, state.now_ms)
         ]
 
     def _request_id(self, attempt: Attempt) -> bytes:
@@ -167,8 +169,8 @@ def with_delay(payment: Payment, attempt: Attempt, verdicts: Sequence[NodeVerdic
     return replace(attempt, is_delayed=True) if is_delayed else attempt
 
 
-def _is_new(news: RequestNews | None, attempt: Attempt) -> bool:
-    if news is None or attempt.needs_longer_request:
+def _is_new(news: RequestNews | None, attempt: Attempt, now_ms: int) -> bool:
+    if news is None or attempt.needs_longer_request(now_ms):
         return True
     return news.error is not None or news.verdicts not in ((), attempt.verdicts)
 

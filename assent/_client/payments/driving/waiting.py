@@ -24,11 +24,12 @@ from assent._client.payments.driving.steps import STALL_S, Steps
 from assent._client.payments.errors import frozen_coin_advice, perhaps_paid
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.results import standing
-from assent._client.payments.results.results import PaymentResult, payment_result
+from assent._client.payments.results.results import PaymentResult, payment_info, payment_result
+from assent._client.payments.results.waits import waits_of
 from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
-from assent._client.signing.events import ApprovalAwaited, NumberNeeded, RequestIdentified, needs_owner
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
+from assent.events import Event
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
 from cluster.protocol.records.payments import PaymentKind, Role
@@ -67,7 +68,7 @@ class Wait:
     deadline: float
     is_again: bool = False
     collects: bool = False
-    _reported: set[bytes] = field(default_factory=set)
+    _reported: set[bytes | Event] = field(default_factory=set)
 
     def settle(self, *, until_confirmed: bool = True) -> PaymentResult:
         """Drive the plan until its transaction is broadcast and then, while time is left, until it confirms.
@@ -166,14 +167,11 @@ class Wait:
     def _report_request(self, state: PaymentState, payment: Payment) -> None:
         """Say who must approve a request that another process, such as the wallet service, has made."""
         attempt = state.to_request(payment)
-        if attempt is None or attempt.request is None or (request_id := attempt.request.id) in self._reported:
-            return
-        if asking := [it for it in attempt.verdicts if it.decision == "ask" and needs_owner(it.codes)]:
-            self._reported.add(request_id)
-            self.wallet.progress(RequestIdentified(request_id))
-            for verdict in asking:
-                self.wallet.progress(ApprovalAwaited(verdict.node, verdict.codes, request_id))
-            self.wallet.progress(NumberNeeded(request_id, is_certain=False))
+        if attempt is not None and _needs_people(self.wallet, attempt):
+            for event in waits_of(payment_info(self.wallet, state, payment)):
+                if event not in self._reported:
+                    self._reported.add(event)
+                    self.wallet.progress(event)
 
     def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
         """Report a broadcast that another process, such as the wallet service, has made for this command."""
