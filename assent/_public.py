@@ -77,12 +77,12 @@ from cluster.protocol.records.payment_terms import (
     OnChain,
     Origin,
     Outcome,
+    PaymentCondition,
     PaymentKind,
     Role,
     Status,
     StopReason,
 )
-from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_results import (
     AttemptInfo,
     ChannelPayment,

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec import convert, msgpack
 
 from assent_migrations.sentences import kind_of_wait
-from cluster.protocol.requests.conditions import PaymentCondition, condition_of_waits
+from cluster.protocol.records.payment_terms import PaymentCondition, condition_of_waits
 from cluster.protocol.requests.wallet_payloads import Overview
 from cluster.protocol.wallets.charter import Charter
 

@@ -15,7 +15,6 @@ from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Intending, Order
 from assent._client.payments.planning.plan import Plan
-from assent._client.payments.planning.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.planning.screening import screen_plan
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.programs.accepting import Submission, accept
@@ -117,6 +116,11 @@ def start_bump(
     from_amount: bool = False,
 ) -> Plan:
     """Sync, and store a fee bump of the payment that `payment_to_bump` finds."""
+    from assent._client.payments.planning.replacing import (
+        ReplacementPlanner,
+        payment_to_bump,
+    )  # not for `pay`
+
     command.sync()
     command.payment_id = payment_to_bump(command.wallet, name)
     planner = ReplacementPlanner(
@@ -137,6 +141,11 @@ def start_cancel(
 
     `name` may also be a listed transaction that was signed elsewhere. Pass the plan to `settle_cancel`.
     """
+    from assent._client.payments.planning.replacing import (
+        ReplacementPlanner,
+        payment_to_cancel,
+    )  # not for `pay`
+
     command.sync()
     if (spend := named_elsewhere(command.wallet, name)) is not None:
         # Imported late: few spends are signed elsewhere.

@@ -6,7 +6,6 @@ import time
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from assent._client.bugs import describe_bug
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
 
@@ -29,6 +28,8 @@ class ServiceTrouble(Event, frozen=True):
         """Describe an exception. The text of an unexpected one may hold a secret, so it is left out."""
         if isinstance(error, ClusterError):
             return cls(subject, error.code, str(error), payment)
+        from assent._client.bugs import describe_bug  # `traceback` is slow to import
+
         return cls(subject, "bug", describe_bug(error), payment)
 
     def describe(self) -> str:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from assent._client.books.holdings import freshness
+from assent._client.datadir.file_watch import wake_log_watches
 from assent._client.datadir.stamps import log_stamp
 from assent._client.lightning.refund import request_due_refunds
 from assent._client.payment_state.loading import Extent
@@ -66,7 +67,12 @@ class WalletWorker:
         self._suspended = SuspendedDevices(client, wallet)
         self._hold = HoldWatch(client, wallet)
         self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit, self._hold)
-        self._rounds = Rounds(client, self._driver, lambda step: self._suspended.holds_back(step.payment))
+        self._rounds = Rounds(
+            client,
+            self._driver,
+            lambda step: self._suspended.holds_back(step.payment),
+            wake=lambda: wake_log_watches(self._datadir),
+        )
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)
         self._loops: LoopDriver | None = None

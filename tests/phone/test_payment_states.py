@@ -14,9 +14,8 @@ from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import PeerError, Refused
-from cluster.protocol.records.payment_terms import Status
+from cluster.protocol.records.payment_terms import PaymentCondition, Status
 from cluster.protocol.records.payments import StopReason
-from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_results import (
     NodeVerdict,
     OutputInfo,

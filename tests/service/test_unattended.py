@@ -29,7 +29,7 @@ from worlds.waiting import eventually
 
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
-from assent._client.payments.driving.collecting import collect_signatures
+from assent._client.payments.driving.attending import collect_signatures
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.planning.plan import Plan, commit
@@ -402,7 +402,7 @@ def test_a_status_that_the_coordinator_had_queued_does_not_hide_the_signature(
 ) -> None:
     sign_after_the_command_has_ended(wallet)
     monkeypatch.setattr("cluster.io.transport.connector.RECEIVE_AT_ONCE", 1)
-    monkeypatch.setattr("assent._client.payments.driving.collecting._COLLECT_S", 60)
+    monkeypatch.setattr("assent._client.payments.driving.attending._COLLECT_S", 60)
     with wallet.opened() as (client, synced):
         collect_signatures(client, synced)
         [payment] = synced.ledger.state().holders()

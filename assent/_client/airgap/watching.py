@@ -9,7 +9,7 @@ from assent._client.airgap.payments import why_unwanted
 from assent._client.keeping import NotKept
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.commands.command import PaymentCommand
-from assent._client.payments.driving.collecting import collect_signatures
+from assent._client.payments.driving.attending import collect_signatures
 from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.results.results import PaymentResult

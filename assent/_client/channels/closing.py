@@ -21,7 +21,7 @@ from assent._client.channels.host_search import known_host
 from assent._client.channels.kept import keep_ledger
 from assent._client.channels.listing import find_channel
 from assent._client.channels.results import Channel, ChannelPhase, short_id
-from assent._client.payments.driving.collecting import collect_signatures
+from assent._client.payments.driving.attending import collect_signatures
 from assent._client.payments.fees import Fee, choose_rate
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet

@@ -11,7 +11,7 @@ from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.signing import NO_REPORT
-from cluster.protocol.requests.conditions import DELAY
+from cluster.protocol.records.payment_terms import DELAY
 from cluster.protocol.requests.still_needed import StillNeeded, sentence
 from policy.judging.tags import NODE_BEHIND, awaits_chain
 from policy.profile.wording import remaining

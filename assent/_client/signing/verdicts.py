@@ -43,7 +43,7 @@ from cluster.process.clock import system_clock
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.requests.conditions import DELAY, PaymentCondition, condition_of_waits
+from cluster.protocol.records.payment_terms import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 from cluster.protocol.requests.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import StillNeeded

@@ -33,8 +33,8 @@ from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.process.config import read_config
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.payment_terms import PaymentCondition
 from cluster.protocol.records.payments import Origin
-from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_results import AttemptInfo
 from cluster.protocol.requests.payment_stages import NOBODY_PAID, Stage, stage_of
 from policy.profile.wording import rate, sats

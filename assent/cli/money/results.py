@@ -11,7 +11,7 @@ from assent._client.signing.verdict_words import decided
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.records.payment_terms import PaymentCondition
 from cluster.protocol.requests.payment_stages import Stage, stage_of
 from policy.profile.wording import sats
 

@@ -13,6 +13,7 @@ from cluster.protocol.records.payment_terms import (
     OnChain,
     Origin,
     Outcome,
+    PaymentCondition,
     PaymentKind,
     Role,
     Status,
@@ -30,7 +31,6 @@ from cluster.protocol.requests.bounds import (
     Seconds,
     ShortText,
 )
-from cluster.protocol.requests.conditions import PaymentCondition
 from taproot.invoices import MAX_ORDERED_CHARS
 
 PaidInvoice = Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]

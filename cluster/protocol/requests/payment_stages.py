@@ -7,8 +7,14 @@ from enum import StrEnum
 from msgspec import Struct
 
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.records.payment_terms import InvoiceStage, PaymentKind, Role, Status, StopReason
-from cluster.protocol.requests.conditions import PaymentCondition
+from cluster.protocol.records.payment_terms import (
+    InvoiceStage,
+    PaymentCondition,
+    PaymentKind,
+    Role,
+    Status,
+    StopReason,
+)
 from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.wallet_results import HistoryEntry

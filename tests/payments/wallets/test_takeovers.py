@@ -368,7 +368,7 @@ def service_with_three_requests(history):
 
 def test_the_services_payments_share_two_writes_and_each_write_wakes_it(history, monkeypatch):
     client, woken = history.client, []
-    monkeypatch.setattr("assent._client.payments.driving.rounds.wake_log_watches", woken.append)
+    monkeypatch.setattr("assent.service.worker.wake_log_watches", woken.append)
     with service_with_three_requests(history) as (worker, requests):
         before = client.faults.writes
         client.upload()

@@ -16,8 +16,8 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.commands.change_wait import ChangeWait
 from assent._client.payments.commands.returned_stops import apply_stops
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
+from assent._client.payments.driving.attending import collect_signatures
 from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.collecting import collect_signatures
 from assent._client.payments.driving.waiting import (
     LOOK_EVERY_S,
     Wait,

@@ -23,7 +23,6 @@ from assent._client.payments.driving.signer import Signer, awaits_next_key
 from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRedrafted
 from assent._client.payments.planning.batches import BatchLimit, batch_without_payees, split_if_too_large
 from assent._client.payments.planning.plan import superseding
-from assent._client.payments.planning.replacing import draft_cancel
 from assent._client.signing.forbidden import forbidden_scripts
 from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet
@@ -102,6 +101,8 @@ class Driver:
         guards = state.guards(payment)
         selector = selector_for(self.wallet, state, terms, [payment], guards)
         if not displaced.pays:
+            from assent._client.payments.planning.replacing import draft_cancel  # `pay` does not need it
+
             return draft_cancel(selector, payment, terms.intent)
         if payment.record.kind in (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE):
             # The owner did not agree to move coins that have arrived since.

@@ -10,7 +10,6 @@ from enum import Enum, auto
 from itertools import groupby, islice
 from typing import NamedTuple
 
-from assent._client.datadir.file_watch import wake_log_watches
 from assent._client.keeping import UploadAlarm
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
@@ -65,7 +64,8 @@ class Rounds:
 
     The wallet service runs this for all payments. A command runs it for `only` its own, whose lock it holds, and gets
     the `failures` to raise. It also waits for the state store and for evidence, and with `force` it sends even what
-    the backend has. No step is taken for which `holds_back` returns True.
+    the backend has. No step is taken for which `holds_back` returns True. `wake` is called when the state store
+    has answered for a broadcast that the service holds back.
     """
 
     def __init__(
@@ -76,6 +76,7 @@ class Rounds:
         *,
         only: bytes = b"",
         force: bool = False,
+        wake: Callable[[], object] = lambda: None,
     ) -> None:
         self._client = client
         self._wallet = wallet = driver.wallet
@@ -88,7 +89,7 @@ class Rounds:
         self.reported: set[bytes] = set()
         """The txids of the broadcasts that were reported to a command."""
         self._firsts = FirstBroadcasts(wallet.ledger)
-        self._alarm = UploadAlarm(client.party.datadir, lambda: wake_log_watches(client.party.datadir))
+        self._alarm = UploadAlarm(client.party.datadir, wake)
         self._retries: dict[tuple[Action, int], Retry] = {}
         self.due_at = 0.0
         """When the first of the known steps is due."""

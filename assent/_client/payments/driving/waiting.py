@@ -17,15 +17,14 @@ from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
+from assent._client.payments.driving.attending import collect_signatures
 from assent._client.payments.driving.broadcasting import Broadcaster
-from assent._client.payments.driving.collecting import collect_signatures
 from assent._client.payments.driving.own_rounds import OwnRounds
 from assent._client.payments.driving.steps import STALL_S, Steps
 from assent._client.payments.errors import frozen_coin_advice, perhaps_paid
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.results import standing
 from assent._client.payments.results.results import PaymentResult, payment_info, payment_result
-from assent._client.payments.results.waits import waits_of
 from assent._client.payments.wording import cancel_advice, shown_txid
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
@@ -168,6 +167,8 @@ class Wait:
         """Say who must approve a request that another process, such as the wallet service, has made."""
         attempt = state.to_request(payment)
         if attempt is not None and _needs_people(self.wallet, attempt):
+            from assent._client.payments.results.waits import waits_of  # few commands only watch
+
             for event in waits_of(payment_info(self.wallet, state, payment)):
                 if event not in self._reported:
                     self._reported.add(event)

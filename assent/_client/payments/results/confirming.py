@@ -17,8 +17,8 @@ from cluster.errors import ClusterError, UsageError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party
+from cluster.protocol.records.payment_terms import PaymentCondition
 from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.requests.conditions import PaymentCondition
 
 __all__ = ["await_payment", "confirm_error", "confirmed_payments", "unconfirmed"]
 

@@ -30,9 +30,8 @@ from assent._client.payments.wording import (
 )
 from assent._client.signing.verdicts import awaited_condition, awaited_text
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payment_terms import OnChain, Outcome
+from cluster.protocol.records.payment_terms import OnChain, Outcome, PaymentCondition
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
-from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_results import (
     AttemptInfo,
     ChannelPayment,

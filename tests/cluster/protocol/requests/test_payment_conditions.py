@@ -17,9 +17,8 @@ from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.journal import FrozenRecord
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.payment_terms import Status
+from cluster.protocol.records.payment_terms import PaymentCondition, Status
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.conditions import PaymentCondition
 from cluster.protocol.requests.payment_results import (
     AttemptInfo,
     NodeVerdict,
