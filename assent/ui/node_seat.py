@@ -172,9 +172,8 @@ def _faults(reading: Reading) -> Iterator[str]:
     for code in faults_of(reading):
         is_stopped = code in ("not-running", "not-answering", "device-removed")
         yield f"{reading.role}-stopped" if is_stopped else code.value
-    if reading.role is Role.NODE and isinstance(node := reading.status, NodeStatus):
-        doubts = any(peer.doubt for peer in node.heads.peers)
-        yield from ["peer-doubted"] * doubts + ["no-policy"] * (not node.policies)
+    if reading.role is Role.NODE and isinstance(node := reading.status, NodeStatus) and not node.policies:
+        yield "no-policy"
 
 
 def _devices(node: NodeStatus, reach: Mapping[str, str], *, is_up: bool) -> Iterator[DeviceShown]:

@@ -106,6 +106,12 @@ def test_no_text_is_written_for_a_terminal(texts):
     assert found == []
 
 
+def test_everyday_texts_use_an_owners_words(texts):
+    jargon = re.compile(r"roster|epoch|lineage|anchor|quarantin", re.IGNORECASE)
+    everyday = {key: forms for key, forms in texts.items() if not key.endswith(".command")}
+    assert [key for key, forms in everyday.items() if any(map(jargon.search, forms.values()))] == []
+
+
 def test_the_sections_are_plain_data_with_each_key_once(texts, root):
     sections = sorted((root / "texts" / "en").glob("*.mjs"))
     keys = [key for path in sections for key in re.findall(r'(?m)^  "([^"]+)":', path.read_text())]

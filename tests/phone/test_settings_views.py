@@ -403,19 +403,6 @@ def test_troubles_reach_home_but_a_wait_for_peers_only_after_the_first_moments(h
     looked(phone, "devices-troubles")
 
 
-def test_alarms_about_oracles_reach_home(handler):
-    at = handler()
-    phone, heads = at.phone, at.worker.ask({"do": "status"})["heads"]
-    for code, shown, absent in (
-        ("policy-chain-fresh", "no recent news of the Bitcoin network", "has lied"),
-        ("oracle-conflict", "An oracle in your rules has lied", "no recent news"),
-    ):
-        answers(at, "status", heads=heads | {"alarms": [{"code": code, "about": "phone", "do": ""}]})
-        phone.reload()
-        phone.reads(shown)
-        assert absent not in phone.text
-
-
 def test_the_first_devices_alarms_and_a_rescue_reach_home(handler, looked):
     at = handler()
     state = at.worker.acts["state"]
@@ -423,8 +410,8 @@ def test_the_first_devices_alarms_and_a_rescue_reach_home(handler, looked):
     at.worker.acts["node-alarms"] = lambda **_: {"alarms": alarms}
     at.worker.acts["state"] = lambda: state() | {"rescuer": "offline"}
     at.phone.reload()
-    at.phone.reads("Money left the wallet, and home was never asked")
-    at.phone.reads("chain-went-back")
+    at.phone.reads("Money left the wallet, and “home” was never asked")
+    at.phone.reads("has lost blocks")
     at.phone.reads("Connected to offline for a rescue")
     looked(at.phone, "home-node-alarms")
 

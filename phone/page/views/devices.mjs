@@ -1,8 +1,9 @@
 // The status of the other devices, from their own signed messages, and what keeps this device from signing.
 import { banner, button, card, details, el, facts, notice, row, rows } from "../dom.mjs";
-import { has, t } from "../text.mjs";
-import { ago, firstDevice, length, names, oneOf, withoutCommands } from "../words.mjs";
+import { t } from "../text.mjs";
+import { ago, firstDevice, length, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { gatewayAddress } from "./links.mjs";
+import { alarmTroubles, explained, nodeAlarmNotices } from "./node-alarms.mjs";
 import { secondCard } from "./second.mjs";
 
 // A node that is on answers a new connection within seconds, but its heartbeat can take longer.
@@ -29,11 +30,22 @@ export function clockNotices({ clock_off_ms: ownMs, wrong_clocks: others = {} })
   return offsets.map(([name, ms]) => notice("bad", skew("devices.other-clock", ms, name)));
 }
 
+// These have a notice of their own. A peer that is silent is none of this device's troubles.
+const SHOWN_ELSEWHERE = /^(rollback|peer-hidden|roster-split|version-mismatch|chain-|channel-)/;
+
+// A phone has no terminal, and offers its restored limits for review.
+function ownAlarms(app, { heads }) {
+  const isShown = ({ code }) => !SHOWN_ELSEWHERE.test(code) && (app.state.desk || code !== "policy-outdated");
+  return alarmTroubles((heads?.alarms ?? []).filter(isShown), quoted(app.state.name)).map(({ code, about, more, ...trouble }) => {
+    if (code.startsWith("peer-")) return { ...trouble, more: () => trust(app, t("devices.trust", { name: about }), about) };
+    return app.state.desk ? { ...trouble, more } : trouble;
+  });
+}
+
 // Each trouble is {kind, title, text}, with `more` for the devices view. A treasurer's status has no `heads`.
 function troubles(app, status) {
   const { heads, wrong_clocks: clocks = {} } = status, checking = isChecking(app);
   const resume = () => [el("p", {}, t("devices.resume.why")), trust(app, t("devices.resume"), "")];
-  const isRaised = (pattern) => heads?.alarms?.some(({ code }) => pattern.test(code));
   const isWaiting = heads && !heads.quarantine && !heads.settled && heads.waits_for > 0;
   const isOverdue = isWaiting && (!isChecking(app, ANSWERED_MS) || heads.peers.some((peer) => peer.hidden && heads.waits_of.includes(peer.name)));
   const awaited = isWaiting && (heads.waits_for === 1 ? oneOf : names)(heads.waits_of);
@@ -42,8 +54,7 @@ function troubles(app, status) {
     isOverdue && { kind: "wait", title: t("devices.unproven"), text: t("devices.unproven.text", { names: awaited }), more: resume },
     status.clock_off_ms && { kind: "bad", title: t("devices.own-clock"), text: skew("devices.own-clock", status.clock_off_ms) },
     ...Object.entries(clocks).map(([name, ms]) => ({ kind: "bad", title: t("devices.other-clock", { name }), text: skew("devices.other-clock", ms, name) })),
-    isRaised(/^policy-chain-/) && { kind: "wait", title: t("devices.no-view"), text: t("devices.no-view.text", { first: firstDevice() }) },
-    isRaised(/^oracle-conflict$/) && { kind: "bad", title: t("devices.oracle-lied"), text: t("devices.oracle-lied.text") },
+    ...ownAlarms(app, status),
     status.policies?.length === 0 && { kind: "bad", title: t("devices.no-rules"), text: t("devices.no-rules.text"), view: "change" },
     Object.keys(status.unread ?? {}).length > 0 && { kind: "bad", title: t("devices.unread"), text: t("devices.unread.text") },
     status.trouble && !checking && {
@@ -53,13 +64,17 @@ function troubles(app, status) {
   ].filter(Boolean);
 }
 
-const explained = ({ kind, title, text, more }) => notice(kind, el("b", {}, title), el("p", {}, text), more?.());
-
 // The banners of the home view.
 export const deviceTroubles = (app, status) => troubles(app, status).map((one) => {
   const view = one.view ?? "devices";
   return app.has(view) ? banner(one.kind, one.title, one.text, () => app.go(view)) : explained(one);
 });
+
+// The same for a request that waits, with the first device's alarms. Any of them may be what it waits for.
+export async function obstacles(app) {
+  const status = await app.ask({ do: "status" }).catch(() => ({}));
+  return [deviceTroubles(app, { ...status, trouble: "" }), await nodeAlarmNotices(app)];
+}
 
 // Return the kind and the text of a device's badge, and a sentence if it needs one.
 function presence(app, peer) {
@@ -71,16 +86,12 @@ function presence(app, peer) {
 
 function device(app, peer) {
   const [kind, state, ...lines] = presence(app, peer), { name } = peer;
-  const doubt = peer.doubt !== "peer-hidden" && peer.doubt, isUnproven = doubt === "rollback-unproven";
   return card(
     el("h2", {}, name, el("span", { class: `badge state ${kind}` }, state)),
     name === app.state.first_device && el("p", { class: "soft" }, t("devices.first")),
     lines.map((line) => line && el("p", { class: "soft" }, line)),
     peer.frozen?.length > 0 && notice("frozen", t("devices.frozen", { wallets: names(peer.frozen) })),
-    peer.heard_s !== null && Math.abs(peer.clock_off_ms ?? 0) > 60_000 + peer.heard_s * 1000 && notice("wait", skew("devices.other-clock", peer.clock_off_ms, name)),
-    doubt && notice(isUnproven ? "wait" : "bad",
-      el("p", {}, t(has(`devices.doubt.${doubt}`) ? `devices.doubt.${doubt}` : "devices.doubt", { name, code: doubt })),
-      !isUnproven && trust(app, t("devices.trust", { name }), name)));
+    peer.heard_s !== null && Math.abs(peer.clock_off_ms ?? 0) > 60_000 + peer.heard_s * 1000 && notice("wait", skew("devices.other-clock", peer.clock_off_ms, name)));
 }
 
 export async function devices(app) {

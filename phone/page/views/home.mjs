@@ -139,7 +139,7 @@ export async function home(app, _args, isOld) {
         leafWarnings(held),
         deviceTroubles(app, status),
         channelBanners(app, lightning),
-        !app.state.desk && !app.state.rescuer && (await upkeep(app)),
+        !app.state.rescuer && (await upkeep(app)),
         secondBanner(app),
         linkBanner(app, held && wallet.name),
         paperBanner(app),

@@ -4,6 +4,7 @@ import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { asker, short, until } from "../words.mjs";
 import { carry } from "./carry.mjs";
+import { obstacles } from "./devices.mjs";
 import { provenAddresses, wholeText } from "./proof-text.mjs";
 import { isRefusedElsewhere } from "./refusing.mjs";
 import { claim, warnings } from "./spend.mjs";
@@ -127,6 +128,7 @@ export async function proof(app, { id }) {
     lead: t(`text-proof.is.${stage}.lead`),
     back: app.home,
     body: [
+      isOpen && (await obstacles(app)),
       isOpen && app.isCutOff && notice("warn", t("payment.offline")),
       stage === "approved" && app.state.role === "node" && !app.state.desk && notice("wait", t(one.proof?.addresses.length > 1 ? "text-proof.keep-open" : "payment.keep-open")),
       one?.proof && contents(one),

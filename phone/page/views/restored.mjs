@@ -9,9 +9,7 @@ const missedPolicies = (status) => status.heads?.restored?.filter(({ kind }) => 
 
 export function restoredBanner(app, status) {
   const open = () => app.go("restored");
-  const isOutdated = missedPolicies(status).length > 0;
-  if (app.state.desk) return isOutdated && notice("bad", el("b", {}, t("restored.outdated")), el("p", {}, t("restored.outdated.desk")));
-  if (isOutdated) return banner("bad", t("restored.outdated"), t("restored.title"), open);
+  if (missedPolicies(status).length > 0) return banner("bad", t("restored.outdated"), t("restored.title"), open);
   return Boolean(app.state.restored_policy) && banner("warn", t("restored.title"), t("restored.banner"), open);
 }
 

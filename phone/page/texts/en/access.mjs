@@ -102,7 +102,6 @@ export default {
   "restored.outdated": "These are not your latest limits",
   "restored.outdated.date": "On {date} you set other limits on this phone, and its backup does not have them.",
   "restored.outdated.text": "Change the limits below, unless you want them as they are.",
-  "restored.outdated.desk": "This device was restored without the limits that you last set. It asks you about every payment until you set its rules again.",
   "restored.wallet": "Wallet {wallet}",
   "restored.confirm": "Keep these limits",
   "restored.later": "Check them later",

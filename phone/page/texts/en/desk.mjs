@@ -62,8 +62,6 @@ export default {
   "desk.fault.chain-distrusted.text": "Do not rely on new confirmations until you have checked the servers that this computer uses.",
   "desk.fault.wallet-failing": "Payments are not being finished",
   "desk.fault.wallet-failing.text": "Assent keeps failing to work on a wallet. Its log on this computer says why.",
-  "desk.fault.peer-doubted": "Another device may have lost its records",
-  "desk.fault.peer-doubted.text": "This device does not sign together with it for now. See Devices in Settings.",
 
   "desk.balance": "Balance",
   "desk.balance.loading": "Reading the balance. The first time, this can take some minutes.",
