@@ -22,6 +22,7 @@ from assent.ui.payees import Payees
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_needs import DraftWeighed, WeighDraft
+from cluster.admin.draft_verbs import CheckCancel
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
 from cluster.protocol.inputs.forms import form_rate, form_text
@@ -118,6 +119,12 @@ class Paying(Drafts):
 
     def _check_cancel(self, subject: Subject, drafted: payloads.Drafted) -> None:
         check_relayed_cancel(self.node, subject, drafted)
+
+    def _check_resent(self, shown: Shown, subject: Subject, txid: str) -> None:
+        if self.node is None:
+            raise Refused("a device without a node cannot check a replacement", code="cancel-unverified")
+        name, psbt = shown.wallet.charter.name, shown.drafted.psbt
+        self.node.call(CheckCancel(name, psbt, subject.client, txid, is_resent=True))
 
     def _offer(self, shown: Shown) -> str:
         if self._payees.is_shared(shown.wallet.charter.name, shown.to, shown.name):

@@ -14,11 +14,11 @@ from cluster.admin.draft_needs import DraftWeighed, WeighDraft
 from cluster.admin.facts import called
 from cluster.admin.forbidden_outputs import forbidden_output
 from cluster.admin.precedent_lines import refusals_of_draft
-from cluster.admin.request_fields import Hex, Id, Json, Text
+from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import Refused, UsageError
 from cluster.protocol.machine.step import Now
-from cluster.protocol.requests.draft_checks import check_bump, check_cancel, read_draft
+from cluster.protocol.requests.draft_checks import check_bump, check_cancel, check_conflict, read_draft
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.judgement import NO_REPLIES, Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
@@ -52,12 +52,13 @@ class CancelChecked(Struct, frozen=True):
 
 
 class CheckCancel(Request[CancelChecked], frozen=True, tag="check-cancel"):
-    """Check by the node's own records that a PSBT cancels the transaction `txid`."""
+    """Check by the node's own records that a PSBT cancels the transaction `txid`. With `is_resent` it may pay too."""
 
     wallet: Text
     psbt: Hex
     client: Id
     txid: Text
+    is_resent: Flag = False
 
 
 class GetPayee(Request[PayeeKnown], frozen=True, tag="payee"):
@@ -97,7 +98,8 @@ def answer_request(
         )
     subject = read_draft(wallet, request.psbt, request.client)
     if isinstance(request, CheckCancel):
-        check_cancel(subject.spend, request.txid, partial(answered().sharing_coins, wallet))
+        check = check_conflict if request.is_resent else check_cancel
+        check(subject.spend, request.txid, partial(answered().sharing_coins, wallet))
         return CancelChecked()
     spend, earlier_fee_sats = subject.spend, 0
     if request.bumps:

@@ -21,7 +21,7 @@
   cluster/protocol/messages/codec.py decodes every body of that kind as a Request.
 
 # The protocol's messages, requests and members.
-"cluster/protocol/requests/draft_checks.py check_cancel: txid is None": The next condition in `check_cancel`, `txid not in rivals`, raises the same error for None, because every key of `rivals` is a string.
+"cluster/protocol/requests/draft_checks.py check_conflict: txid is None": The next condition in `check_conflict`, `txid not in rivals`, raises the same error for None, because every key of `rivals` is a string.
 "cluster/protocol/members/attempt.py link: len({author for author, _, _ in self.of_kind(Certified)}) < len(self.target.holders)": >-
   It only saves verifying signatures, since the next condition in `link` returns None unless every holder has a valid
   certificate among the same statements.

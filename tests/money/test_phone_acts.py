@@ -85,6 +85,34 @@ def other_coin(sats=100_000):
     return Coin(OutPoint(b"x" * 32, 0), sats, WalletPath(0, 4))
 
 
+def test_a_payment_that_is_sent_again_must_spend_a_coin_of_the_cancelled_one(app):
+    app.world.stop("node0")
+    first = app.act("draft", **RENT)
+    waiting, again = confirm(app, first), {**RENT, "replaces": first["txid"]}
+    assert app.act("draft", **again)["code"] == "payment-still-open"
+    confirm(app, app.act("draft-cancel", wallet="vault", payment=waiting["id"]))
+    other_coins = redrafted(app, "draft", lambda coins, paid, fee: ([other_coin()], paid, fee), **again)
+    assert other_coins["code"] == "cancel-unverified"
+    assert app.act("draft", **again)["txid"] != first["txid"]
+
+
+def test_a_payment_that_is_sent_again_may_be_the_very_same_transaction(app):
+    honest, psbts = app.answer, []
+
+    def always_the_first_draft(question):
+        drafted = open_result(honest(question), question, app.world.roster)[1]
+        psbts.append(drafted.psbt)
+        return write_result(replace(drafted, psbt=psbts[0]), question, app.world.keys["client"].identity())
+
+    app.world.stop("node0")
+    app.answer = always_the_first_draft
+    first = app.act("draft", **RENT)
+    app.answer = honest
+    confirm(app, app.act("draft-cancel", wallet="vault", payment=confirm(app, first)["id"]))
+    app.answer = always_the_first_draft
+    assert app.act("draft", **RENT, replaces=first["txid"])["txid"] == first["txid"]
+
+
 def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
     app.pocket.node.paid = 8.0
     link = app.act("read-payee", wallet="vault", to=f" bitcoin:{MINER}?amount=0.0004&label=Ann&message=May\n")

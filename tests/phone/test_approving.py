@@ -62,7 +62,7 @@ def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
     assert "Approved by phone" in at.phone.text and "of 2 approvals" not in at.phone.text
     looked(at.phone, "state-approved", everywhere=True)
     at.worker.events.put({"event": "line", "up": False})
-    at.phone.reads("the others may not have your answer yet")
+    at.phone.reads("they may not have your answer yet")
     at.worker.events.put({"event": "line", "up": True})
     at.send("home", view)
     at.phone.sees("Signed, not sent yet")
@@ -206,8 +206,8 @@ def test_a_payment_that_only_this_devices_rules_refuse_says_why(handler, looked)
     view = at.world.request(at.wallet, payment(at.wallet, script=STRANGER, amount_sats=600_000, coins=8), "")
     at.worker.goes_on(lambda: at.world.run(ms=1_500))
     at.opens("payment", wallet="savings", request=view.subject.request_id.hex())
-    at.phone.sees("Your rules refuse it")
-    at.phone.reads("The wallet is frozen here")
+    at.phone.sees("This device refused it")
+    at.phone.reads("The wallet was frozen here")
     looked(at.phone, "state-rules-refuse", everywhere=True)
 
 

@@ -95,3 +95,17 @@ def test_the_page_and_the_terminal_round_a_time_alike():
     on_page = subprocess.run(["node", "-e", script], capture_output=True, check=True, text=True).stdout
     assert [f"about {line}" for line in on_page.splitlines()] == [remaining(ms) for ms in times]
     assert remaining(3 * DAY_MS + 2 * MINUTE_MS) == remaining(3 * DAY_MS - 40) == "about 3 days"
+
+
+def test_an_offline_device_does_not_say_who_has_yet_to_approve(handler, looked):
+    at = handler()
+    at.worker.goes_on(lambda: [at.world.stop(name) for name in ("home", "offline")])
+    at.asks()
+    at.phone.press("Approve")
+    at.phone.at("payment")
+    at.phone.reads("“home” or “offline”")
+    goes_offline(at)
+    at.phone.reads("It is sent as soon as enough others approve")
+    at.phone.reads("cannot see what the others have done")
+    assert "“home” or “offline”" not in at.phone.text
+    looked(at.phone, "payment-offline")

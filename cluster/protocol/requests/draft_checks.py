@@ -16,7 +16,7 @@ from policy.profile.spend_words import HIGH_RATE
 from policy.profile.wording import rate, sats
 from taproot import CHANGE, Payment, Spend, SpendOutput
 
-__all__ = ["check_bump", "check_cancel", "check_fee", "check_payees", "read_draft"]
+__all__ = ["check_bump", "check_cancel", "check_conflict", "check_fee", "check_payees", "read_draft"]
 
 _FEE_SLACK_SATS = 1_000
 """Change that is too small to be worth an output goes to the fee, so a fee may exceed its rate by this much."""
@@ -79,12 +79,17 @@ def _without_change(spend: Spend) -> list[SpendOutput]:
 
 
 def check_cancel(spend: Spend, txid: str | None, seen: Callable[[Spend], Iterable[Spend]]) -> None:
-    """Raise an error unless `spend` pays only the wallet itself, and spends a coin of the payment's transaction `txid`.
+    """Raise an error unless `spend` pays only the wallet itself, and passes `check_conflict`."""
+    if spend.outputs_to_others:
+        raise _mismatch("a cancellation that pays somebody")
+    check_conflict(spend, txid, seen)
+
+
+def check_conflict(spend: Spend, txid: str | None, seen: Callable[[Spend], Iterable[Spend]]) -> None:
+    """Raise an error unless `spend` spends a coin of the payment's transaction `txid`, and of its other versions.
 
     `seen` yields the transactions in this device's own records that share a coin with a given one.
     """
-    if spend.outputs_to_others:
-        raise _mismatch("a cancellation that pays somebody")
     rivals = {rival.txid_hex: rival for rival in seen(spend)}
     if txid is None or txid not in rivals or txid == spend.txid_hex:
         raise Refused(

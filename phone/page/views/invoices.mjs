@@ -5,6 +5,7 @@ import { copy as toClipboard } from "../system.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, grouped, moment, quoted, until, visible, withoutCommands } from "../words.mjs";
 import { channelWallets, hindrances } from "./channels.mjs";
+import { obstacles } from "./devices.mjs";
 import { feeFacts, lightningWallets, statusOfInvoice } from "./lightning.mjs";
 import { withAnyRate } from "./own-rate.mjs";
 import { numberCard } from "./payment.mjs";
@@ -93,7 +94,7 @@ export function noChannel(app, { why, order, hasAddress }) {
   };
 }
 
-export function channelPayment(app, { wallet, holder, id }) {
+export async function channelPayment(app, { wallet, holder, id }) {
   const [one, fault] = followed(app, `channel-payment ${id}`, "channel-payment", { wallet, holder, payment: id }, (last) => last.preimage && last.fee_msat !== null);
   if (!one) return loading(app, fault);
   const { stage } = one, tone = toneOf(stage), first = firstDevice(), reason = !one.preimage && withoutCommands(one.explanation);
@@ -104,6 +105,7 @@ export function channelPayment(app, { wallet, holder, id }) {
     body: [
       fault && notice("warn", t("history.old"), " ", fault),
       reason && el("p", { class: "claim" }, rich("lightning.reason", { text: el("bdi", {}, quoted(reason)) })),
+      stage === "waiting" && (await obstacles(app)),
       one.number && stage === "waiting" && numberCard(one.number),
       el("section", { class: `card summary ${tone}` }, large(hideableMsat(one.amount_msat)), claims(one), address(one.to), payeeProof(one, one.address), feeFacts(one, tone)),
       el("small", {}, one.preimage ? t("lightning.receipt.checked") : !app.state.desk && t("payment.reported", { first })),

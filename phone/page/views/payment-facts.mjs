@@ -97,7 +97,7 @@ export async function paymentFacts(app, args) {
     isLive,
     stage,
     ownStage,
-    answers: isBehind ? undefined : (isSettled && reported) || (request && (await answersTo(app, request))) || reported,
+    answers: isBehind || (isLive && app.isCutOff) ? undefined : (isSettled && reported) || (request && (await answersTo(app, request))) || reported,
     asker: payment?.device || (request && asker(request.client)),
     createdMs: payment?.created_ms,
     deadlineMs: payment?.deadline_ms ?? request?.expires_at_ms,

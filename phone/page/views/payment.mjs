@@ -6,11 +6,12 @@ import { firstDevice, moment, names, oneOf, quoted, remaining, short } from "../
 import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
+import { obstacles } from "./devices.mjs";
 import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { cancelRefused, refuse } from "./refusing.mjs";
-import { speedUp } from "./replace.mjs";
+import { hasThawed, sendAgainButton, speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims, payeeTexts, requestProof } from "./spend.mjs";
 import { hasStopped, isRefusedByOwner, isRefusedHere, toneOf } from "./stages.mjs";
 import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
@@ -174,6 +175,7 @@ function acts(app, one) {
   const cancel = async () => app.go("cancel", await app.phone.act("draft-cancel", { wallet, payment: id }));
   const signAgain = async () => { await app.proven({ do: "lend" }); await app.again(); };
   const first = [
+    one.isStuck && sendAgainButton(app, one),
     one.isAsked && button(t("payment.review"), () => app.go("approval", { id: one.request.id }, { replace: true }), "yes"),
     one.stage === "sign-again" && !one.isAsked && button(t("payment.sign-again"), signAgain, "yes key"),
   ].filter(Boolean);
@@ -185,7 +187,7 @@ function acts(app, one) {
   return [...first, changes.length > 0 && el("div", { class: "side-by-side" }, changes), button(t("do.done"), app.home, first.length ? "no" : "")];
 }
 
-const freezeButton = (app, { wallet, request }) => (request.codes.includes("policy-frozen")
+const freezeButton = (app, { wallet, request, isThawed }) => (request.codes.includes("policy-frozen") && !isThawed
   ? button(t("payment.freeze-others"), () => app.go("frozen", { wallet }), "wrong")
   : freezing(app, wallet));
 
@@ -207,6 +209,8 @@ export async function payment(app, args, isOld) {
   const one = await paymentFacts(app, args), { stage } = one;
   if (one.request?.proof) return void (isOld() || (await app.go("proof", { id: one.request.id }, { replace: true })));
   if (!stage) return unknown(app, one);
+  one.isThawed = await hasThawed(app, one.request);
+  one.isStuck = one.isThawed && one.payment?.status === "awaiting_approval";
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
   const awaitsChange = one.payment?.request_id && one.isSigned && !hasStopped(stage), alarm = await alarmOf(app, one);
   const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : wantsIntent(one) ? "intent.refused" : stageLead(one);
@@ -220,6 +224,8 @@ export async function payment(app, args, isOld) {
       app.isCutOff && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       ALERTS[stage] ? notice(ALERTS[stage], lead) : el("p", { class: "lead" }, lead),
       refusedChange(one),
+      one.isStuck && notice("info", t("resend.advice")),
+      (one.isLive || one.payment?.request_id) && toneOf(stage) !== "stopped" && (await obstacles(app)),
       confirmations(one),
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
       (awaitsAbsent(one) || mustBeCarried(one)) && carrying(app, one),

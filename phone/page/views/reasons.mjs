@@ -32,7 +32,7 @@ export const lacksIntent = (codes = []) => codes.includes("policy-intent");
 
 // The kinds of refusal, by the start of their tags.
 const REFUSALS = {
-  frozen: /^policy-(frozen|freeze)/, fee: /^policy-(fee|swap-fee|velocity-fees)/, amount: /^policy-amount/, budget: /^policy-(velocity|grant-)/,
+  frozen: /^policy-frozen/, forbidden: /^policy-freeze/, fee: /^policy-(fee|swap-fee|velocity-fees)/, amount: /^policy-amount/, budget: /^policy-(velocity|grant-)/,
   payee: /^policy-(destination|recipient|deny)/, invoice: /^policy-(invoice|swap|offer)/, person: /^policy-(person-no|wait-cancelled)/,
   following: /^policy-quorum-rejected$/,
 };

@@ -3,7 +3,7 @@ import { money } from "../amounts.mjs";
 import { button, card, details, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { ownRate, rateCard, withAnyRate } from "./own-rate.mjs";
-import { confirm, notices, whoApproves } from "./review.mjs";
+import { confirm, notices, redraft, whoApproves } from "./review.mjs";
 import { coinRows, detailRows, payees, totalRow, warnings } from "./spend.mjs";
 
 const bumpAt = async (app, { wallet, earlier }, rate) =>
@@ -45,11 +45,38 @@ const bumpReview = (app, one) => ({
 export const bump = (app, one) => (one.payments ? bumpReview(app, one) : rateForm(app, one));
 bump.dated = true;
 
+// Return true if this device refused a request during a freeze that is over. The refusal stays.
+export async function hasThawed(app, request) {
+  if (request?.state !== "refused" || !request.codes.includes("policy-frozen")) return false;
+  const { wallets } = await app.ask({ do: "status" });
+  return wallets.some(({ name, frozen }) => name === request.wallet && !frozen);
+}
+
+// Show the cancellation of the payment `id`, after which `order` takes the place of its transaction `txid`.
+// A payment that has been signed meanwhile can only be cancelled.
+export async function sendAgain(app, id, txid, order) {
+  const draft = await app.phone.act("draft-cancel", { wallet: order.wallet, payment: id });
+  await app.go("cancel", { ...draft, next: !draft.on_chain && { ...order, replaces: txid } });
+}
+
+// Only what was entered here is offered, or a thief's request would become the owner's own, which needs no number.
+export function sendAgainButton(app, { wallet, id, payment, request }) {
+  const isOwn = app.state.desk ? app.state.has_client && payment.origin === "terminal" : request.is_own;
+  if (!isOwn || !payment.can_cancel || payment.kind !== "pay" || request.payments?.length !== 1) return false;
+  const [{ to, amount_sats: sats }] = request.payments;
+  const order = { wallet, to, amount: `${sats} sat`, within: 6, note: payment.note };
+  return button(t("resend.button"), () => sendAgain(app, id, request.txid, order), "yes");
+}
+
 export function cancel(app, one) {
+  const carryOut = async () => {
+    await confirm(app, one);
+    if (one.next) await redraft(app, one.next);
+  };
   const payments = one.earlier.outputs.map((paid) => ({ to: paid.address ?? "", amount_sats: paid.sats, unverified_name: paid.name }));
   return {
-    title: t("cancel.title"),
-    lead: t(one.on_chain ? "cancel.on-chain" : "cancel.free"),
+    title: t(one.next ? "resend.title" : "cancel.title"),
+    lead: t(one.next ? "resend.lead" : one.on_chain ? "cancel.on-chain" : "cancel.free"),
     back: app.back,
     body: [
       notices(one),
@@ -57,7 +84,7 @@ export function cancel(app, one) {
       card(payees({ ...one.earlier, payments }), facts([[t("cancel.fee"), one.on_chain && money(one.fee_sats)], ...coinRows(one)])),
       one.on_chain && whoApproves(one),
     ],
-    acts: [button(t("cancel.confirm"), () => confirm(app, one), "wrong key"), button(t("cancel.keep"), app.back, "no")],
+    acts: [button(t("cancel.confirm"), carryOut, "wrong key"), button(t("cancel.keep"), app.back, "no")],
   };
 }
 cancel.dated = true;

@@ -12,7 +12,7 @@ import { forgetPayment } from "./payment-facts.mjs";
 import { lacksIntent, whyRefused } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, coinRows, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
-import { awaitsChain } from "./stages.mjs";
+import { awaitsChain, isRefusedByOwner } from "./stages.mjs";
 import { budgetLine } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 import { nextEnd } from "./timeline.mjs";
@@ -29,8 +29,16 @@ async function send(app, { spend, wallet, on_chain: onChain, earlier_fee_sats: e
   await app.go("payment", { wallet, id: payment, request: id });
 }
 
+// Return true if a draft only continues a request that this device's rules have refused, and would not refuse now.
+export async function isStuck(app, { earlier, needs, txid }) {
+  if (!earlier?.request_id || !needs || needs.own === "refuse") return false;
+  const [request] = (await app.ask({ do: "find", prefix: earlier.request_id })).found;
+  return request?.state === "refused" && request.txid === txid && !isRefusedByOwner(request);
+}
+
 export async function confirm(app, one) {
   checkRateIsUsed();
+  if (await isStuck(app, one)) return void (await app.go("payment", { wallet: one.wallet, id: one.earlier.id }, { replace: true }));
   await (isRefusedElsewhere(one) ? app.go("overrule-draft", one, { replace: true }) : send(app, one));
 }
 

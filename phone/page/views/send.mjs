@@ -10,6 +10,8 @@ import { isKnown } from "./balance.mjs";
 import { hasChannels } from "./channels.mjs";
 import { chosenDays, expiryChoice } from "./expiry.mjs";
 import { withAnyRate } from "./own-rate.mjs";
+import { sendAgain } from "./replace.mjs";
+import { isStuck } from "./review.mjs";
 
 const input = (id) => document.getElementById(id);
 
@@ -163,7 +165,8 @@ export async function send(app, given) {
       throw error.code === "insufficient-funds" && isHeld(held) ? new Failure(t("send.held"), { field: "amount" }) : error;
     });
     history.replaceState({ name: "send", args: kept }, "");
-    await (other ? app.go(...other) : app.go("review", { ...found, order }));
+    if (other) return app.go(...other);
+    return (await isStuck(app, found)) ? sendAgain(app, found.earlier.id, found.txid, order) : app.go("review", { ...found, order });
   };
   return {
     title: t("send.title", { wallet }),

@@ -24,7 +24,7 @@ from cluster.features.phone.device.wallet_acts import AboutDrafts, Form, GetFees
 from cluster.protocol.inputs.forms import at_field, without_marks
 from cluster.protocol.inputs.names import check_unlike, may_be_label
 from cluster.protocol.inputs.text import name_key
-from cluster.protocol.requests.draft_checks import check_bump, check_cancel
+from cluster.protocol.requests.draft_checks import check_bump, check_cancel, check_conflict
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import Drafted, DraftTransfer
@@ -121,6 +121,9 @@ class Drafting(Drafts):
     def _check_cancel(self, subject: Subject, drafted: Drafted) -> None:
         txid = None if drafted.payment is None else drafted.payment.txid
         check_cancel(subject.spend, txid, partial(self.running.answered.sharing_coins, subject.wallet))
+
+    def _check_resent(self, shown: Shown, subject: Subject, txid: str) -> None:
+        check_conflict(subject.spend, txid, partial(self.running.answered.sharing_coins, subject.wallet))
 
     def _offer(self, shown: Shown) -> str:
         draft_id = (shown.drafted.token if shown.subject is None else shown.subject.psbt_id).hex()

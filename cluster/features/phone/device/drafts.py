@@ -101,6 +101,10 @@ class Drafts(ABC):
         """Act as `check_cancel`, with this device's own records."""
 
     @abstractmethod
+    def _check_resent(self, shown: Shown, subject: Subject, txid: str) -> None:
+        """Act as `check_conflict`, with this device's own records."""
+
+    @abstractmethod
     def _offer(self, shown: Shown) -> str:
         """Keep a checked draft, and return the name by which the page confirms it."""
 
@@ -131,6 +135,7 @@ class Drafts(ABC):
             within=form.within,
             everything=form.everything,
             again=form.again,
+            replaces=form.replaces or None,
         )
         try:
             shown = await self._fetch_payment(wallet, structs.replace(wish, days=form.days))
@@ -143,6 +148,9 @@ class Drafts(ABC):
         if shown.subject is None:  # an equal payment is on the network
             return {**outline(shown), "spend": ""}
         paid = typed.check(shown.subject.spend)
+        # Others may have signed the cancelled transaction unseen, so the two must not both be valid.
+        if self._is_relayed and form.replaces not in ("", shown.subject.spend.txid_hex):
+            self._check_resent(shown, shown.subject, form.replaces)
         shown = replace(shown, to="" if typed.is_invoice else typed.to, name=name, is_sweep=form.everything)
         weighed = self._weigh(shown, paid)
         paid_s = max(shown.drafted.paid_s, weighed.signed_s if weighed and self._is_relayed else 0)

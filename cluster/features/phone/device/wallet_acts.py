@@ -110,10 +110,14 @@ class Form(AboutWallet, frozen=True):
 
 
 class Draft(Form, frozen=True, tag="draft"):
-    """Draft a payment. A `rate` in sat/vB takes the place of the estimate for `within`."""
+    """Draft a payment. A `rate` in sat/vB takes the place of the estimate for `within`.
+
+    `replaces` is the txid of a cancelled payment that this one sends again.
+    """
 
     within: Blocks = 6
     rate: Short = ""
+    replaces: Short = ""
 
 
 class GetFees(Form, frozen=True, tag="fees"):

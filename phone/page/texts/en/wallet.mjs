@@ -132,6 +132,11 @@ export default {
   "speed.144": "Slow",
   "speed.144.time": "Up to a day",
 
+  "resend.advice": "The freeze is over, but this device cannot take its refusal back. Cancel the payment, and send it again if it is wanted.",
+  "resend.button": "Cancel and send again",
+  "resend.title": "Cancel it, and send it again?",
+  "resend.lead": "This payment still waits, but this device refused it earlier and cannot take that back. Cancelling is free. You then review the new payment, and only one of the two can ever be paid.",
+
   "repeat.title": "You sent this already",
   "repeat.lead": "The same amount went to this address before. Nothing new was sent.",
   "repeat.started": "Started",
