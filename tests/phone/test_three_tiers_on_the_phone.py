@@ -177,7 +177,7 @@ def test_a_restored_phone_asks_for_the_time_and_says_when_small_payments_work_ag
     worker.does(lambda: app.pocket("pay", MINER, "120000sat", fails=5))
     phone.press("asks to send")
     phone.at("approval")
-    assert "its limits count as used up. That ends in 3 hours" in phone.text
+    assert "its limits count as used up. That ends in 4 hours" in phone.text
     looked(phone, "tiers-restored-request")
 
     reopen(phone, worker, hours=5)
