@@ -97,6 +97,7 @@ def shown_info(info: PaymentInfo, device: str) -> PaymentInfo:
     return replace(
         info,
         number=info.number if is_own(info, device) else None,
+        label=info.label if device == HERE else "",
         explanation=one_line(info.explanation)[:MAX_NOTE_CHARS],
         attempts=info.attempts[-MAX_LISTED:],
         source=info.source and info.source[-MAX_SHORT_CHARS:],  # the end has the domain

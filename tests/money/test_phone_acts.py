@@ -59,6 +59,17 @@ def test_a_cancellation_names_the_nodes_that_have_confirmed_it_and_the_others(ap
     assert shown["withdrawal"] == {"confirmed": ["node1"], "unconfirmed": ["node0", "node2"]}
 
 
+def test_a_note_that_escaping_makes_too_long_hides_nothing(app):
+    paid = app.pocket(
+        "pay", MINER, "9_000sat", "--fee", "2sat/vB", "--wait", "0s", "--note", "a\n" + "b" * 498, fails=5
+    )
+    app.pocket("label", paid["payment"]["txid"], "private")
+    app.act("holdings", wallet="vault", fresh=True)
+    stored = app.act("holdings", wallet="vault")
+    [payment] = [*stored["payments"], *stored["earlier"]]
+    assert (payment["note"], payment["label"]) == ("a\\n" + "b" * 498, "")
+
+
 def redrafted(app, act, edit, **arguments):
     """Run an act while the first device changes its draft. `edit` gets the coins, the payments and the fee."""
     honest, wallet = app.answer, app.pocket.wallet

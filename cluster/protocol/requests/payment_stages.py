@@ -180,9 +180,18 @@ def merged_stage(report: Report | None, request: OwnRequest | None, now_ms: int)
     if report.stage in _UNSIGNED:
         is_outdated = own is Stage.ENDED or report.request_id not in (None, request.id)
         return report.stage if is_outdated else own
+    return Stage.DISPUTED if _contradicts(request, report) else report.stage
+
+
+def _contradicts(request: OwnRequest, report: Report) -> bool:
+    """Return True if this device has seen a payment signed or paid that the first device calls unsent."""
+    is_signed = request.state in ("final", "may-be-signed")
+    if report.stage is Stage.LN_FAILED:
+        return request.state == "final" or request.payment_progress == "paid"
+    if report.stage in (Stage.FEE_ONLY, Stage.MOVING):
+        return is_signed and bool(request.payments)
     is_denied = report.stage in _NOT_SENT or (report.stage is Stage.CONFLICT and report.can_be_mined)
-    may_pay = request.state in ("final", "may-be-signed") and request.payments != ()
-    return Stage.DISPUTED if is_denied and may_pay else report.stage
+    return is_denied and is_signed and request.payments != ()
 
 
 def _of_payment(payment: PaymentInfo) -> Stage:

@@ -191,11 +191,17 @@ def read_result[Wanted: Result](
 
 
 def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Result]:
-    """Verify a reply of any kind, and escape its texts. Raise PeerError unless the client that was asked signed it."""
+    """Act as `verified_result`, and escape the reply's texts. That can make them longer than their bounds."""
+    client, result = verified_result(data, question, roster)
+    return client, escaped(result)
+
+
+def verified_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Result]:
+    """Verify a reply of any kind. Raise PeerError unless the client that was asked signed it."""
     try:
         signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
         if signed.sender in answering_keys(question, roster):
-            return signed.sender, escaped(decode(signed.body, _Answer).result)
+            return signed.sender, decode(signed.body, _Answer).result
     except (ValueError, BadSignatureError):
         pass
     raise _malformed()

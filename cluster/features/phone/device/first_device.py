@@ -19,9 +19,12 @@ from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Result,
     Wish,
+    expect,
     read_result,
+    verified_result,
     write_phone_request,
 )
+from cluster.protocol.requests.received import escaped
 from cluster.protocol.requests.wallet_payloads import GetOverview, GetPrice, Overview, PriceShown
 from cluster.protocol.requests.wallet_results import HistoryEntry
 from cluster.protocol.roster.roster import Roster
@@ -79,8 +82,10 @@ class FirstDevice:
 
     async def refresh(self, wallet: Wallet) -> Overview:
         """Fetch and store the wallet's balance and history."""
-        _, overview = await self.ask(wallet, GetOverview(MAX_HISTORY), Overview)
-        record = OverviewRecord(self.world.now().wall_ms, overview)
+        question = self._question(wallet, GetOverview(MAX_HISTORY))
+        _, unescaped = verified_result(await self.carry(question), question, self.running.roster)
+        overview = expect(escaped(unescaped), Overview)
+        record = OverviewRecord(self.world.now().wall_ms, expect(unescaped, Overview))
         await self.journal.commit(things={OVERVIEW + wallet.wallet_id.hex(): encode(record)})
         return overview
 
@@ -110,7 +115,8 @@ class FirstDevice:
 
     def _stored(self, wallet: Wallet) -> OverviewRecord | None:
         with suppress(KeyError, ValueError):
-            return decode(self.journal.things[OVERVIEW + wallet.wallet_id.hex()], OverviewRecord)
+            stored = decode(self.journal.things[OVERVIEW + wallet.wallet_id.hex()], OverviewRecord)
+            return OverviewRecord(stored.at_ms, escaped(stored.said))
         from assent_migrations.phone_overview import stored_overview
 
         migrated = stored_overview(self.journal.things, wallet.charter)

@@ -12,7 +12,14 @@ from cluster.features.phone.device.wallet_acts import GetStages
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.payment_terms import Status, StopReason
 from cluster.protocol.requests.payment_results import PayeeTexts, PaymentInfo
-from cluster.protocol.requests.payment_stages import NOBODY_PAID, OwnRequest, Stage, stage_of
+from cluster.protocol.requests.payment_stages import (
+    NOBODY_PAID,
+    OwnRequest,
+    Report,
+    Stage,
+    merged_stage,
+    stage_of,
+)
 from cluster.protocol.requests.received import escaped
 from cluster.protocol.requests.still_needed import Act, StillNeeded
 
@@ -94,6 +101,20 @@ def test_a_first_device_cannot_call_unsent_what_this_device_has_signed(name, sta
     own = request(state=state, payments=[{}])
     act = convert({"pairs": [[payment_facts(lie), to_builtins(own)]]}, GetStages)
     assert stages(act, 0)["stages"] == [stage_of(lie, None, own)] == [Stage.DISPUTED]
+
+
+@pytest.mark.parametrize(
+    ("claim", "own"),
+    [
+        (Stage.FEE_ONLY, {"state": "final", "payments": [{}]}),
+        (Stage.MOVING, {"state": "may-be-signed", "payments": [{}]}),
+        (Stage.LN_FAILED, {"state": "final"}),
+        (Stage.LN_FAILED, {"state": "closed", "payment_progress": "paid"}),
+    ],
+)
+def test_a_first_device_cannot_pass_a_signed_payment_off_as_another_kind(claim, own):
+    assert merged_stage(Report(claim), request(**own), 0) is Stage.DISPUTED
+    assert merged_stage(Report(claim), request(state="closed", payments=[]), 0) is claim
 
 
 def test_refusing_a_replacement_stops_no_payment():
