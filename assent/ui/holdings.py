@@ -29,10 +29,7 @@ from cluster.features.phone.device.payment_facts import (
 )
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.channel_payloads import (
-    AbilitiesShown,
-    GetAbilities,
-)
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.received import checked_coin

@@ -45,10 +45,7 @@ from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.books_payloads import GetBooks
-from cluster.protocol.requests.channel_payloads import (
-    AbilitiesShown,
-    GetAbilities,
-)
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
 from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted, SourceQuoted
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.payment_results import PayeeTexts

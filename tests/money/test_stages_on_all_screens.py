@@ -95,10 +95,13 @@ def test_a_cancellation_is_under_way_everywhere_until_it_is_mined(app):
 def test_a_refused_or_late_replacement_leaves_the_approvers_of_the_mined_payment(app, change):
     payment = sent(app)
     instruct(app, change(payment))
+    request_id = on_the_phone(app, payment)[1]["request_id"]
     answer(app, node0=True, node2=False)
     mine(app)
     listed, shown = on_the_phone(app, payment)
     assert (listed, shown["stage"]) == ("confirmed", "confirmed")
+    [request] = app.act("ask", request={"do": "find", "prefix": request_id})["found"]
+    assert app.act("stages", pairs=[[shown, request]])["stages"] == ["confirmed"]
     assert decisions(shown) == {"node0": "approve", "node2": "approve"}
     assert [attempt["refused_by"] for attempt in shown["attempts"]] == [[], ["node2"]]
     assert "node2: refuse" not in (text := printed(app, "payments", payment)) and "refused by node2" in text

@@ -20,7 +20,8 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo as HeldCoin
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import PaymentKind, PaymentRecord
+from cluster.protocol.records.payments import PaymentRecord
+from cluster.protocol.requests.payment_results import OutputInfo
 from cluster.protocol.requests.wallet_results import (
     Balance,
     Freshness,
@@ -217,13 +218,7 @@ def _with_payment(wallet: SyncedWallet, body: bytes | None, entry: HistoryEntry)
     if body is None:
         return entry
     # The record was checked when it was indexed, and checking thousands again would be slow.
-    record = decode(body, PaymentRecord)
-    entry = replace(entry, payment=record.id.hex(), note=record.note)
-    paid_sats = -entry.sats - (entry.fee_sats or 0)
-    if not record.outputs or paid_sats <= 0:  # it cancels the payment, or the coins stay in the wallet
-        return entry
-    first, is_invoice = record.outputs[0], record.kind is PaymentKind.INVOICE
-    payee = first.name or (
-        "a Lightning invoice" if is_invoice else script_to_address(first.script, wallet.book.wallet.network)
-    )
-    return replace(entry, payee=payee or "a script", payees=len(record.outputs), paid_sats=paid_sats)
+    record, network = decode(body, PaymentRecord), wallet.book.wallet.network
+    outputs = (OutputInfo(script_to_address(o.script, network), o.sats, o.name) for o in record.outputs)
+    entry = replace(entry, payment=record.id.hex())
+    return entry.paying(record.kind, next(outputs, None), len(record.outputs), record.note)

@@ -27,9 +27,7 @@ from cluster.protocol.requests.wallet_payloads import (
     TakeAddress,
     Token,
 )
-from cluster.protocol.requests.wallet_results import (
-    Utxo,
-)
+from cluster.protocol.requests.wallet_results import Utxo
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [

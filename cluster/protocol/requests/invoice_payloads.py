@@ -11,15 +11,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.protocol.messages.types import Bytes16, Code, Note, PayeeText
-from cluster.protocol.requests.bounds import (
-    HexText,
-    Instant,
-    LongText,
-    Msat,
-    PaymentId,
-    Sats,
-    ShortText,
-)
+from cluster.protocol.requests.bounds import HexText, Instant, LongText, Msat, PaymentId, Sats, ShortText
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
 from cluster.protocol.requests.payment_results import PaidInvoice, PaymentInfo
 from cluster.protocol.requests.wallet_payloads import Payload

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Annotated
 
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from cluster.protocol.messages.types import Code, Count, Note
+from cluster.protocol.records.payment_terms import PaymentKind
 from cluster.protocol.requests.bounds import (
     Address,
     HexText,
@@ -18,6 +20,7 @@ from cluster.protocol.requests.bounds import (
     ShortText,
     SignedSats,
 )
+from cluster.protocol.requests.payment_results import OutputInfo
 from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES
 from cluster.protocol.wallets.leaf_locks import LeafOpening
 from cluster.protocol.wallets.leaf_warnings import LeafWarning
@@ -135,6 +138,14 @@ class HistoryEntry(Struct, frozen=True):
     note: Note = ""
     channel_kind: _ChannelKind = ""
     unsent: bool = False
+
+    def paying(self, kind: str, first: OutputInfo | None, count: int, note: str) -> HistoryEntry:
+        """Return the entry with the facts of its payment, which has `count` payees, from `first` on."""
+        paid_sats = -self.sats - (self.fee_sats or 0)
+        if first is None or paid_sats <= 0:  # it cancels the payment, or the coins stay in the wallet
+            return replace(self, note=note)
+        payee = first.name or ("a Lightning invoice" if kind == PaymentKind.INVOICE else first.address)
+        return replace(self, payee=payee or "a script", payees=count, paid_sats=paid_sats, note=note)
 
 
 class UnfinishedPayment(Struct, frozen=True):

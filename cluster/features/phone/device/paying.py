@@ -27,10 +27,7 @@ from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.channel_payloads import (
-    AbilitiesShown,
-    GetAbilities,
-)
+from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
 from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
