@@ -1,4 +1,4 @@
-"""Assent's Python API (docs/reference/python.md). `__init__.pyi` declares the names, which load on first use."""
+"""Assent's Python API (docs/reference/python.md). `_public.py` lists the names, which load on first use."""
 
 
 def __getattr__(name: str) -> object:

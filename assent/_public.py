@@ -1,4 +1,4 @@
-"""The names that `import assent` offers. `__init__.pyi` lists the same for type checkers. None is ever removed."""
+"""The names that `import assent` offers. None is ever removed."""
 
 from assent._client.addresses.addresses import NewAddress
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice

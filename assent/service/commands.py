@@ -14,10 +14,10 @@ from pathlib import Path
 
 from assent._device.directory.locating import find_datadir
 from assent._device.processes.program import handed_seed, replace_process
-from assent.errors import ClusterError, ConfigError
 from assent.service.event_logging import EventLog
 from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
+from cluster.errors import ClusterError, ConfigError
 from cluster.process.hardening import conceal_process
 from cluster.process.ownership import ownership_fault
 from taproot.backend import prepare_for_threads

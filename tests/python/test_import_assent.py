@@ -8,10 +8,11 @@ from pathlib import Path
 import pytest
 
 import assent
+import assent._public
 import assent.errors
 from cluster.process.ownership import PACKAGES
 
-STUB = ast.parse(Path(assent.__file__).with_suffix(".pyi").read_text())
+STUB = ast.parse(Path(assent.errors.__file__).with_suffix(".pyi").read_text())
 
 
 def python(code: str, folder: Path) -> subprocess.CompletedProcess[str]:
@@ -50,16 +51,14 @@ def test_an_unknown_name_is_an_attribute_error():
     assert not hasattr(assent, "Walet")
 
 
-def test_the_stub_declares_exactly_the_names_of_the_interpreter():
-    [listed] = [ast.literal_eval(node.value) for node in STUB.body if isinstance(node, ast.Assign)]
-    imports = [node for node in STUB.body if isinstance(node, ast.ImportFrom)]
-    origins = {alias.name: node.module for node in imports for alias in node.names if not alias.asname}
+def test_the_stub_declares_the_errors_of_the_interpreter():
     classes = {node.name: node for node in STUB.body if isinstance(node, ast.ClassDef)}
-    assert listed == assent.__all__
-    assert sorted(listed) == sorted([*origins, *classes])
-    for name, module in origins.items():
-        assert getattr(assent, name) is getattr(sys.modules[module], name)
     assert list(classes) == assent.errors.__all__
     for name in assent.errors.__all__[1:]:
         declared = [ast.unparse(base) for base in classes[name].bases]
         assert declared == [getattr(assent, name).__base__.__name__, f"_errors.{name}"]
+
+
+def test_every_imported_name_is_offered():
+    imported = [name for name in vars(assent._public) if not name.startswith("_")]
+    assert sorted(assent.__all__) == sorted(imported)
