@@ -4,8 +4,6 @@ Functions take and return bytes, like the reference implementations, and the cal
 This package does no I/O and has no notion of transactions.
 """
 
-from typing import TYPE_CHECKING
-
 from frost.chilldkg import (
     coordinator_check_msg1,
     coordinator_check_msg2,
@@ -74,10 +72,6 @@ from frost.signing import (
 )
 from frost.simplpedpop import PublicDKGOutput
 
-if TYPE_CHECKING:
-    from frost.keygen_coordinator import Certified, Collecting1, Collecting2, KeygenCoordinator
-    from frost.keygen_session import Acknowledged, Failed, Finished, KeygenParticipant, Started, Undecided
-
 __all__ = [
     # key material
     "MAX_PARTICIPANTS",
@@ -134,17 +128,6 @@ __all__ = [
     "participant_recovery_ack_sign",
     "recovery_ack_verify",
     "participant_recovery_acks_verify",
-    # its sessions
-    "KeygenParticipant",
-    "Started",
-    "Failed",
-    "Undecided",
-    "Finished",
-    "Acknowledged",
-    "KeygenCoordinator",
-    "Collecting1",
-    "Collecting2",
-    "Certified",
     # its errors
     "HostSeckeyError",
     "RandomnessError",
@@ -160,13 +143,3 @@ __all__ = [
     "RecoveryDataError",
     "InvalidRecoveryAckError",
 ]
-
-if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
-
-    def __getattr__(name: str) -> object:
-        """Import ChillDKG's session classes on first use, because a signing node calls the steps itself."""
-        if name not in __all__:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from frost import keygen_coordinator, keygen_session
-
-        return getattr(keygen_session if hasattr(keygen_session, name) else keygen_coordinator, name)

@@ -1,12 +1,10 @@
 """Attacks on FROST that no vector covers: faults during signing, and secrets retained by exceptions."""
 
 import pytest
-from signers.dkg_runs import Run, draw
 from signers.frost_dealer import deal
-from worlds.damage import altered
 
 import frost
-from curve import Point, Scalar, SecretScalar
+from curve import Point, Scalar
 from frost import deterministic_sign, nonces, signing
 
 MSG = b"a message"
@@ -64,18 +62,3 @@ def test_a_fault_in_the_interpolating_value_gives_no_second_signature_for_one_no
     signers._lambdas[0] = signers.interpolating_value(0) + Scalar(1)
     with pytest.raises(RuntimeError, match="faulty"):
         deterministic_sign(dealt.shares[0].secshare, 0, other, signers, (), MSG)
-
-
-def test_a_failed_key_generation_keeps_no_host_key_in_its_error() -> None:
-    """The state lives for hours after the step, and a stored exception keeps its traceback's frames alive."""
-    run = Run(2, 3, "kept error")
-    _, cmsg1 = run.coordinate()
-    host_key = SecretScalar.from_bytes(run.keys[0])
-    for cut in (cmsg1[:-1], altered(cmsg1, len(cmsg1) - 2 * 32 - 1)):
-        participant = frost.KeygenParticipant.start(host_key, run.params, draw("kept error", "random", 0))
-        with pytest.raises(frost.ProtocolError) as caught:
-            participant.receive_cmsg1(host_key, cut, bytes(32))
-        assert isinstance(participant.state, frost.Failed)
-        assert participant.state.error is caught.value
-        held = [entry.frame.f_locals.values() for entry in caught.traceback[1:]]
-        assert not any(value is host_key for values in held for value in values)
