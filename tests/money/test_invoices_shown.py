@@ -260,11 +260,11 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
         return PayQuoted("channels", counter(QuoteInvoice(invoice)).token, invoice, 5_000, "")
 
     sent, held_back = order(an_invoice()), order(an_invoice())
-    payment = counter(sent)
+    payment = counter(sent).payment
     with raises_code(assent.ClusterError, "not-a-payer"):
         counter(held_back, "tess")
     counter.restart()
-    assert counter(sent).id == payment.id
+    assert counter(sent).payment.id == payment.id
     with pytest.raises(assent.ClusterError, match="has expired"):
         counter(held_back)
     monkeypatch.setattr("assent.phone.lightning.MAX_UNSIGNED_PER_HOUR", 2)

@@ -131,7 +131,13 @@ def test_a_phone_refuses_an_invoice_that_is_not_for_what_was_entered(purse, phon
 
 def test_a_phone_takes_no_other_invoices_receipt(purse, phone, server):
     paid, (other, preimage) = pay(phone, quote(phone, server.address)), purse.cluster.peer_invoice(MSAT)
-    phone.lie = lambda answer: replace(answer, invoice=other, preimage=preimage.hex())
+
+    def forged(answer):
+        channel = replace(answer.payment.channel, invoice=other)
+        receipt = replace(answer.payment.invoice, preimage=preimage.hex())
+        return replace(answer, payment=replace(answer.payment, channel=channel, invoice=receipt))
+
+    phone.lie = forged
     assert phone("channel-payment", wallet="vault", **paid)["code"] == "malformed-reply"
 
 
