@@ -107,10 +107,9 @@ def shown_info(info: PaymentInfo, device: str) -> PaymentInfo:
 def fitting(listed: Sequence[PaymentInfo], device: str, most_bytes: int) -> tuple[PaymentInfo, ...]:
     """Return a list for `device`, without the payees' texts and, if it must, the largest payments, such as batches."""
     shown = [shown_info(replace(info, payee_texts=None), device) for info in listed]
-    by_size = sorted((len(encode(payment)), -payment.created_ms, payment.id) for payment in shown)
-    totals = accumulate(size for size, _, _ in by_size)
-    kept = {id_ for (_, _, id_), total in zip(by_size, totals, strict=True) if total <= most_bytes}
-    return tuple(payment for payment in shown if payment.id in kept)
+    by_size = sorted((len(encode(payment)), place) for place, payment in enumerate(shown))
+    count = bisect_right(list(accumulate(size for size, _ in by_size)), most_bytes)
+    return tuple(shown[place] for place in sorted(place for _, place in by_size[:count]))
 
 
 def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:

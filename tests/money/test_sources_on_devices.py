@@ -92,7 +92,10 @@ def test_a_lost_answer_and_a_replay_after_a_restart_pay_once(purse, phone, payee
     assert pay(phone, quoted)["code"] == "outcome-unknown"
     settle(purse)
     replayed = dataclasses.replace(phone.service, tokens=Tokens()).answer("vault", phone.sent[-1])
-    assert (quote(Handset(purse), payee[0])["earlier"]["id"], times_paid(purse)) == (replayed.id, (0, 1))
+    assert (quote(Handset(purse), payee[0])["earlier"]["id"], times_paid(purse)) == (
+        replayed.payment.id,
+        (0, 1),
+    )
 
 
 def test_an_amount_is_needed_only_if_the_payee_sets_none(purse, phone, shop, server):
@@ -191,7 +194,7 @@ def test_a_long_invoice_is_paid_and_listed(purse, opens, shop):
     pay(page, quote(page, shop.offer()))
     settle(purse)
     [shown] = listed(page)
-    assert shown["preimage"] and len(shown["invoice"]) > 15_000
+    assert shown["preimage"] and len(shown["channel"]["invoice"]) > 15_000
 
 
 def test_the_longest_lists_fit_one_relayed_answer(phone, shop, monkeypatch):
