@@ -38,7 +38,7 @@ def with_origin(world, **fields):
 
 CASES = {
     "only a change of nodes": lambda w: Edits(removed=(w.key("node1"),)),
-    "as it is": lambda w: NodeEdits(),
+    "as they are": lambda w: NodeEdits(),
     "can be called lost": lambda w: replace(w.node_edits("node0"), lost=(w.key("node1"),)),
     "called lost or stolen": lambda w: NodeEdits(removed=(w.key("ann"),), stolen=(w.key("ann"),)),
     "fewer than two nodes": lambda w: NodeEdits(removed=(w.key("node1"), w.key("node2"))),
