@@ -19,6 +19,7 @@ from assent._client.session import ClientSession
 from assent._client.syncing.chain_position import chain_position
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.options import key_index_option, keygen_expires_option, keygen_timeout_option, members_option
 from assent.cli.output import Output, words_table
 from assent.events import Level
 from cluster.devices.charter_text import Template
@@ -35,34 +36,10 @@ __all__ = ["keygen", "print_fingerprint", "print_proposal", "propose_wallet"]
 @passphrase_options
 @click.option("--name", required=True, help="Name of the new wallet.")
 @click.option("--threshold", type=int, required=True, help="Number of nodes that must sign a payment.")
-@click.option(
-    "--members",
-    default="",
-    help="Comma-separated names of the nodes that will hold the wallet's keys (default: all nodes of the roster).",
-)
-@click.option(
-    "--index",
-    type=int,
-    help=(
-        "Index at which each node derives its key for this wallet from its seed (default: the lowest "
-        "unused index)."
-    ),
-)
-@click.option(
-    "--timeout",
-    default="1h",
-    show_default=True,
-    help=(
-        "How long to wait for the nodes' owners to approve the wallet and verify their backups. After a "
-        "timeout, run the command again to resume."
-    ),
-)
-@click.option(
-    "--expires",
-    default="24h",
-    show_default=True,
-    help="How long the wallet proposal stays open for the owners' approval.",
-)
+@members_option
+@key_index_option
+@keygen_timeout_option
+@keygen_expires_option
 def keygen(
     call: Call, *, name: str, threshold: int, members: str, index: int | None, timeout: str, expires: str
 ) -> None:

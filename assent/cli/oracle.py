@@ -23,9 +23,9 @@ from assent._device.oracles.oracle import (
 )
 from assent._device.processes.processes import detached, log_file
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
+from assent.cli.options import kdf_memory_option
 from assent.cli.process_log import log_flood_risk, log_stop, log_swap_risk, with_log_format
 from assent.events import Level
 from assent.log import Log

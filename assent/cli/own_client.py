@@ -8,7 +8,7 @@ from assent._client.datadir.held_programs import RESUME_ADVICE
 from assent._device.directory.datadir import kdf_cost
 from assent._device.newcomers.own_client import enable_client
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.kdf_option import kdf_memory_option
+from assent.cli.options import kdf_memory_option
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.serving_client import allow, use
 from assent.cli.standby import standby, take_over

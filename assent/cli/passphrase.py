@@ -10,7 +10,7 @@ from assent._device.directory.datadir import kdf_cost
 from assent._device.directory.locating import find_lone_oracle
 from assent._device.keys.passphrase import change_passphrase
 from assent.cli.call import Call, PassphraseSource, common, passphrase_options
-from assent.cli.kdf_option import kdf_memory_option
+from assent.cli.options import kdf_memory_option
 
 __all__ = ["passphrase"]
 

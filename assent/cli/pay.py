@@ -31,6 +31,7 @@ from assent.cli.money.payee_texts import showing_delivered
 from assent.cli.money.paying import approving_here, paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.one_passphrase import OnePassphrase
+from assent.cli.options import leaf_option
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.walletdb.labels import Labels
@@ -103,15 +104,7 @@ class _Typed:
     "--all", "everything", is_flag=True, help="Send all spendable funds to one PAYEE; give no AMOUNT."
 )
 @click.option("--coins", default="", metavar="TXID:INDEX,...", help="Spend exactly these UTXOs.")
-@click.option(
-    "--leaf",
-    default="",
-    metavar="NAME",
-    help=(
-        "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
-        "`assent wallet show` lists the names."
-    ),
-)
+@leaf_option
 @click.option(
     "--via",
     type=click.Choice(["channel", "swap"]),

@@ -20,8 +20,8 @@ from assent._device.recover.from_store import recover_from_store, store_location
 from assent._device.recover.stored_client import recover_stored_client
 from assent._device.settings.mainnet import acknowledge_mainnet, device_parties
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
-from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement
+from assent.cli.options import kdf_memory_option, roster_compared_option
 from assent.cli.output import words_table
 from assent.cli.phrase_command import PhraseCommand
 from assent.cli.prompts import confirmed_by_user
@@ -188,14 +188,7 @@ class _TerminalPrompts:
 @click.option(
     "--words-file", type=_PATH, help="Read the seed phrase from this file, which must have mode 600."
 )
-@click.option(
-    "--yes",
-    is_flag=True,
-    help=(
-        "Do not ask you to compare the roster's fingerprint with the other members. Use this only if you "
-        "have already done so."
-    ),
-)
+@roster_compared_option
 @click.option(
     "--restore-policy/--no-restore-policy",
     default=None,

@@ -18,7 +18,7 @@ from assent._device.directory.roster import (
     roster_in,
 )
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.kdf_option import kdf_memory_option
+from assent.cli.options import kdf_memory_option, roster_compared_option
 from assent.cli.output import words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import show_words
@@ -156,14 +156,7 @@ def roster_show(call: Call, *, file: Path | None) -> None:
 
 @roster.command("accept")
 @common
-@click.option(
-    "--yes",
-    is_flag=True,
-    help=(
-        "Do not ask you to compare the roster's fingerprint with the other members. Use this only if you "
-        "have already done so."
-    ),
-)
+@roster_compared_option
 @click.argument("file", type=click.Path(path_type=Path))
 def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
     """Adopt the roster in FILE as this device's list of cluster members.

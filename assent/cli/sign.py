@@ -12,6 +12,7 @@ from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt
 from assent._client.signing.signing import SigningResult
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.options import leaf_option
 from assent.cli.psbt_files import PsbtFile, need_free
 from assent.events import Level
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
@@ -39,15 +40,7 @@ __all__ = ["write_for_cosigner", "sign"]
         "intent make`. Some policies require one."
     ),
 )
-@click.option(
-    "--leaf",
-    default="",
-    metavar="NAME",
-    help=(
-        "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
-        "`assent wallet show` lists the names."
-    ),
-)
+@leaf_option
 @click.option(
     "--swap",
     default="",

@@ -16,7 +16,7 @@ from assent._device.stores.handover import read_handover
 from assent._device.stores.standby import hand_over, prepare_standby
 from assent._device.stores.takeover import NO_NODE, take_over_client
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.kdf_option import kdf_memory_option
+from assent.cli.options import kdf_memory_option
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.store import location_options
 from assent.events import Level

@@ -19,6 +19,7 @@ from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.joining.through_folder import FolderOwner
+from assent.cli.options import kdf_memory_option
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER
@@ -102,14 +103,7 @@ __all__ = ["start"]
 )
 @out_option
 @phone_options
-@click.option(
-    "--kdf-memory",
-    type=int,
-    help=(
-        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
-        "minimum: 19)."
-    ),
-)
+@kdf_memory_option
 def start(
     call: Call,
     *,

@@ -10,6 +10,7 @@ import click
 from assent._client.datadir.wallets import known_thresholds, scan_advice, shown_wallet, verify_descriptor
 from assent._client.syncing.chain_position import chain_position
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.options import key_index_option, keygen_expires_option, keygen_timeout_option, members_option
 from assent.cli.wallet_list import wallets
 from assent.cli.wallet_move import move
 from assent.cli.wallet_refresh import refresh
@@ -81,11 +82,7 @@ def wallet() -> None:
 @click.option(
     "--threshold", type=int, default=0, help="Number of signers that a payment needs (default: all)."
 )
-@click.option(
-    "--members",
-    default="",
-    help="Comma-separated names of the nodes that will hold the wallet's keys (default: all nodes of the roster).",
-)
+@members_option
 @click.option(
     "--favourite",
     default="",
@@ -118,29 +115,9 @@ def wallet() -> None:
         "names of nodes, co-signers or heirs in place of keys (repeatable)."
     ),
 )
-@click.option(
-    "--index",
-    type=int,
-    help=(
-        "Index at which each node derives its key for this wallet from its seed (default: the lowest "
-        "unused index)."
-    ),
-)
-@click.option(
-    "--timeout",
-    default="1h",
-    show_default=True,
-    help=(
-        "How long to wait for the nodes' owners to approve the wallet and verify their backups. After a "
-        "timeout, run the command again to resume."
-    ),
-)
-@click.option(
-    "--expires",
-    default="24h",
-    show_default=True,
-    help="How long the wallet proposal stays open for the owners' approval.",
-)
+@key_index_option
+@keygen_timeout_option
+@keygen_expires_option
 def create(
     call: Call,
     *,

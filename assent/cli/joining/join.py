@@ -14,6 +14,7 @@ from assent.cli.joining.entering import enter, show_again
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
+from assent.cli.options import kdf_memory_option
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
 from cluster.io.presence import exists
@@ -30,14 +31,7 @@ __all__ = ["join"]
     is_flag=True,
     help="Join as a treasurer, who approves or rejects payments but holds no key share.",
 )
-@click.option(
-    "--kdf-memory",
-    type=int,
-    help=(
-        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
-        "minimum: 19)."
-    ),
-)
+@kdf_memory_option
 @click.option(
     "--socks",
     default="",

@@ -21,6 +21,7 @@ from assent.cli.offline.from_folder import bundle_in, folder_of_bundles
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
+from assent.cli.options import kdf_memory_option
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
 from cluster.errors import Refused, UsageError
@@ -115,14 +116,7 @@ def sign(
 @passphrase_options
 @taking_options
 @giving_options
-@click.option(
-    "--kdf-memory",
-    type=int,
-    help=(
-        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
-        "minimum: 19)."
-    ),
-)
+@kdf_memory_option
 def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) -> None:
     """Join a new or running wallet as an air-gapped signer.
 
