@@ -37,7 +37,6 @@ COORDINATOR = "coordinator"
 CLIENT = "laptop"
 
 NETWORK = "regtest"
-READY_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -113,18 +113,6 @@ class Book:
             object.__setattr__(self, "_ledger", Ledger.of(self.entries))
         return self._ledger
 
-    def with_confirmed(self, spend_id: bytes, outpoints: Iterable[OutPoint]) -> Book:
-        """Return the ledger without the spends that lost their coins (`outpoints`) to a confirmed transaction.
-
-        This is the only way to remove an entry, so call it only when a reorg is no longer possible. `spend_id`
-        is the confirmed transaction, whose entry stays. Pass 32 zero bytes if it is not in the ledger.
-        """
-        conflicts = {entry.spend_id for entry in self.conflicting(outpoints)} - {spend_id}
-        if not conflicts:
-            return self
-        kept = Ledger.of(entry for entry in self.entries if entry.booking.spend_id not in conflicts)
-        return replace(self, _ledger=kept, size=kept.length)
-
     def exhausted(self, since_ms: int, hour_ms: int | None = None) -> Book:
         """Return a ledger that records that the node was recovered at `since_ms` and lost its spending history.
 

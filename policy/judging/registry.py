@@ -127,7 +127,6 @@ _OWNER_REPLY = "the owner's approval of this PSBT, or rejection of this spend id
 _PEOPLE = "the approvers' signed replies to this spend"
 _GRANTS = "the grants that this node's owner signed, and this node's record of what it signed"
 _QUORUM = "the signed verdicts of the quorum"
-_DEMANDS = ("tiers[].quorum",)
 
 DECISIONS = (
     Tag(

@@ -5,7 +5,6 @@ Such a payment is marked as closed from the start, so the driver of transactions
 
 from __future__ import annotations
 
-from enum import IntEnum
 from sqlite3 import Connection
 
 from cluster.protocol.messages.codec import decode
@@ -30,12 +29,12 @@ from cluster.protocol.records.payments import (
 __all__ = [
     "CHANNEL_TABLES",
     "UNAPPROVED_REQUESTS",
-    "ChannelStage",
     "index_channel_record",
     "note_stopped",
     "open_of_token",
 ]
 
+# `stage` is what the driver has to do for a payment: 0 if it has ended, 1 if it is requested, 2 if it waits.
 CHANNEL_TABLES = """
 CREATE TABLE IF NOT EXISTS channel_payment (number INTEGER PRIMARY KEY, payment BLOB UNIQUE, token BLOB,
     stage INTEGER, deadline_ms INTEGER, body BLOB, requests INTEGER DEFAULT 0, request_id BLOB, request BLOB,
@@ -110,14 +109,6 @@ _AFTER_APPROVAL = frozenset({
     "payment-too-slow", "payment-rejected", "payment-timeout",
 })  # fmt: skip
 """The host's reasons for a failure on the way to the payee."""
-
-
-class ChannelStage(IntEnum):
-    """What the driver has to do for a payment. The SQL uses the numbers."""
-
-    ENDED = 0
-    REQUESTED = 1
-    WAITING = 2
 
 
 def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restored: bool) -> None:

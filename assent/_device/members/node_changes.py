@@ -96,17 +96,16 @@ class Cluster:
                 )
 
 
-def exit_of(*, lost: bool, stolen: bool, new_words: bool = False) -> Exit:
+def exit_of(*, lost: bool, stolen: bool) -> Exit:
     """Return how the options say that a node has left. Raise UsageError if they say two things."""
-    ways = [
-        way for way, given in {Exit.LOST: lost, Exit.STOLEN: stolen, Exit.RENEWED: new_words}.items() if given
-    ]
-    if len(ways) > 1:
+    if lost and stolen:
         raise UsageError(
             "say in one way how the node has left; if somebody else may have it, that is --stolen",
             code="conflicting-options",
         )
-    return ways[0] if ways else Exit.RETIRED
+    if stolen:
+        return Exit.STOLEN
+    return Exit.LOST if lost else Exit.RETIRED
 
 
 def removal_of(

@@ -26,11 +26,3 @@ def lacks_receipts(board: Board, now: Now) -> bool:
     """Return True if no node is known to keep one of this machine's running statements."""
     own = (kept for kind in RECEIPTED for kept in board.of_kind(kind, board.me))
     return any(board.is_running(kept, now) and not board.receipts(kept.id) for kept in own)
-
-
-def confirmations(board: Board, key: bytes) -> tuple[list[str], list[str]]:
-    """Return the names of the nodes whose receipt for one of this machine's statements is here, and of the others."""
-    receipts = board.receipts(key)
-    nodes = board.roster().nodes
-    confirmed = [node.name for node in nodes if node.identity in receipts]
-    return confirmed, [node.name for node in nodes if node.identity not in receipts]

@@ -10,9 +10,6 @@ from cluster.protocol.messages.kinds import Bytes32, Code, Count
 from cluster.protocol.records.changes import Payees
 from cluster.protocol.records.log import Body
 
-Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
-"""An outpoint: txid in internal order, and output index."""
-
 
 class ShadowRecord(Body, frozen=True):
     """The owner set a draft policy to evaluate beside the active one: its text and that of its base profile."""

@@ -152,7 +152,7 @@ class Handlers:
         self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
         self._trials = DryRunHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
         self._swaps = SwapHandler(roster, judge, self.signing.tickets)
-        self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
+        self._rescues = RescueGate(judge, self.keygen.wallets, self.signing.tickets)
         self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
         self.signing.verdicts.expects_date = self.clocks.expects_date
         self.policies = PolicyHandler(roster, self.board, judge, wallets, self.clocks.ages, self.catch_up)

@@ -9,8 +9,6 @@ import { lightningWallets } from "./lightning.mjs";
 import { typedAmount, unitChoice } from "./send.mjs";
 import { claim } from "./spend.mjs";
 
-export const shown = (found) => card(qr(found.qr, t("receive.qr", { address: found.address })), address(found.address));
-
 // Without the first device, this device knows only of the addresses that signed payments have used.
 const unreachable = (app, wallet, error) => ({
   title: t("receive.title", { wallet }),

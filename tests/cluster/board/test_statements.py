@@ -8,7 +8,6 @@ from worlds.boards import act, authors_of, holders, sign
 from worlds.members import MemberWorld
 
 from cluster.protocol.board.backlog import Backlog
-from cluster.protocol.board.receipts import confirmations
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import DAY_MS, RECEIPTED, RULES
 from cluster.protocol.machine.step import Now
@@ -47,12 +46,14 @@ def test_every_kind_reaches_every_node_and_its_author_gets_the_receipts(world, k
         assert world.seats[author].machine.board.receipts(kept.id) == set(map(world.key, NODES))
 
 
-def test_only_a_receipt_confirms_and_the_other_nodes_are_named(world):
+def test_only_a_receipt_confirms(world):
     world.stop("node2")
     (kept,) = sign(world, "client", STOP)
     world.settle()
     world.restart("client")
-    assert confirmations(world.client.board, kept.id) == (["node0", "node1"], ["node2"])
+    board = world.client.board
+    confirmed = {node.name: node.identity in board.receipts(kept.id) for node in board.roster().nodes}
+    assert confirmed == {"node0": True, "node1": True, "node2": False}
 
 
 def test_what_is_not_allowed_is_dropped_and_confirmed(world):

@@ -173,15 +173,6 @@ def test_leaves_a_window_exactly_when_it_has_passed() -> None:
     assert book.usage(day(1000 + DAY)).sum_sats == 0
 
 
-def test_nothing_but_a_confirmed_conflict_ends_a_booking() -> None:
-    book = book_of(booking(1, 0, 500, 1), booking(2, 0, 300, 1), booking(3, 0, 200, 3))
-    assert book.with_confirmed(b"\x09" * 32, [coin(7)]) == book
-    after = book.with_confirmed(b"\x02" * 32, [coin(1)])
-    assert [entry.booking.spend_id[0] for entry in after.entries] == [2, 3]
-    assert after.usage(day(1)).sum_sats == 500
-    assert book.with_confirmed(bytes(32), [coin(1)]).usage(day(1)).sum_sats == 200
-
-
 def test_a_recovered_node_counts_every_window_as_full() -> None:
     book = Book().exhausted(1000)
     assert book.is_exhausted(day(1000 + DAY - 1))

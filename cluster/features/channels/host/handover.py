@@ -125,7 +125,7 @@ class HandoverLeader:
         self._check_books()
         if self._old is None:
             old = wallet.group.of_epoch(state.retiring)
-            members = Members(old, wallet.context, wallet.records)
+            members = Members(old, wallet.context)
             self._old = old, Rounds(old, wallet.context, members, wallet.records)
         old, rounds = self._old
         authors = yield from self._retire(old, rounds)

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Mapping
 from statistics import median_low
 
 from cluster.features.channels.host.context import Context
-from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.signer_order import SignerOrder
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.reports import MAX_DEALERS, Report, Wishes
@@ -35,8 +34,8 @@ _MAX_RATE_KVB = 2**32
 class Members:
     """The members' latest reports, and the order in which they are asked to sign. Nothing here is stored."""
 
-    def __init__(self, group: Group, context: Context, records: HostRecords) -> None:
-        self._group, self._context, self._records = group, context, records
+    def __init__(self, group: Group, context: Context) -> None:
+        self._group, self._context = group, context
         self._reports: dict[int, tuple[Report, int]] = {}
         self._recent: tuple[int, dict[int, Report]] | None = None
         """The result of `reports` and the time of the oldest, until that expires or another comes."""

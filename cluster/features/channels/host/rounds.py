@@ -234,15 +234,9 @@ class Rounds:
             members = answers.waiting - answers.refused.keys() if spares_refusers else answers.waiting
             self._outbox.put(sorted(members), orders[index], (inbox, index))
 
-    def ask_quorum[R: Reply](
-        self,
-        order: Order,
-        kind: type[R],
-        need: int,
-        is_valid: Callable[[int, R], bool] = lambda member, reply: True,
-    ) -> Job[dict[int, R]]:
-        """Return valid replies of `need` members, or raise their refusal."""
-        answers = yield from self.ask(order, kind, need=need, is_valid=is_valid)
+    def ask_quorum[R: Reply](self, order: Order, kind: type[R], need: int) -> Job[dict[int, R]]:
+        """Return replies of `need` members, or raise their refusal."""
+        answers = yield from self.ask(order, kind, need=need)
         if len(answers.good) < need:
             raise self.failure(answers, need)
         return answers.good

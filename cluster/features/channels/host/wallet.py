@@ -84,7 +84,7 @@ class HostedWallet:
         successor: Group | None = None,
     ) -> None:
         records, shelves = HostRecords(), Shelves(context, group.wallet_id)
-        members, preimages = Members(group, context, records), Preimages(context, records, shelves)
+        members, preimages = Members(group, context), Preimages(context, records, shelves)
         rounds = Rounds(group, context, members, records)
         log = LogLeader(group, context, members, rounds, records, leads)
         payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)

@@ -75,10 +75,6 @@ class Hosts:
             return identity == self.kept.appointment.change.host
         return self._is_first(identity)
 
-    def is_deposed(self, identity: bytes) -> bool:
-        """Return True for the charter's host once the owners have named another."""
-        return self._is_first(identity) and not self.is_host(identity)
-
     def _is_first(self, identity: bytes) -> bool:
         spec = channel_spec(self._membership.wallet.charter)
         return spec is not None and identity.startswith(spec.host_prefix)

@@ -36,7 +36,7 @@ class PaymentEnds:
         loans: Loans,
         loop_orders: LoopOrders,
     ) -> None:
-        self._membership, self._paid, self._signing = membership, paid, signing
+        self._membership, self._signing = membership, signing
         self._has_preimage, self._loans = has_preimage, loans
         self._loop_orders = loop_orders
         self._open = paid.open_of(membership.wallet_id)

@@ -72,10 +72,7 @@ def may_ask(roster: Roster, judge: Judge, subject: Subject) -> bool:
 class RescueGate:
     """Filters the messages of a stand-in coordinator that may only coordinate a sweep to the rescue address."""
 
-    def __init__(
-        self, roster: Roster, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets
-    ) -> None:
-        self._roster = roster
+    def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets) -> None:
         self._judge = judge
         self._wallets = wallets
         self._tickets = tickets
