@@ -53,8 +53,9 @@ def test_an_unknown_name_is_an_attribute_error():
 
 def test_the_stub_declares_the_errors_of_the_interpreter():
     classes = {node.name: node for node in STUB.body if isinstance(node, ast.ClassDef)}
-    assert list(classes) == assent.errors.__all__
-    for name in assent.errors.__all__[1:]:
+    errors = [name for name in assent.__all__ if getattr(assent, name).__module__ == "cluster.errors"]
+    assert list(classes) == errors
+    for name in errors[1:]:
         declared = [ast.unparse(base) for base in classes[name].bases]
         assert declared == [getattr(assent, name).__base__.__name__, f"_errors.{name}"]
 
