@@ -21,7 +21,7 @@ from taproot.cosign import (
     write_script_signatures,
 )
 from taproot.descriptors import branch_scripts, check_own_descriptor, descriptor_scripts, same_wallet
-from taproot.final import finalise, finish, finish_transaction
+from taproot.final import finish, finish_transaction
 from taproot.framing import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES
 from taproot.invoices import payee_text, read_payee
 from taproot.keys import MAX_EXPRESSION_CHARS, ExtendedKey, WalletKey
@@ -127,7 +127,6 @@ __all__ = [
     "strip",
     "inspect_psbt",
     "PsbtFacts",
-    "finalise",
     "finish",
     "finish_transaction",
     "SignedTransaction",

@@ -13,12 +13,9 @@ import wallycore
 
 from curve import schnorr_verify
 from taproot.framing import Cursor, compact_size, sized
-from taproot.leaves import Leaf
-from taproot.reading import double_sha256, read_spend
+from taproot.reading import double_sha256
 from taproot.refusals import PsbtRefused, faults_refused
-from taproot.sighash import signing_tasks
 from taproot.spend import SIGHASH_DEFAULT, FinalTransaction, SigningTask, Spend
-from taproot.wallet import PublicWallet
 
 if TYPE_CHECKING:
     from btclib_wallet.psbt import Psbt
@@ -30,41 +27,16 @@ Signatures = Sequence[Sequence[bytes]]
 """The signatures (64 bytes) of each input: one for the key path, or one per leaf key, empty if it does not sign."""
 
 
-def finalise(
-    psbt: bytes,
-    wallet: PublicWallet,
-    signatures: Signatures,
-    *,
-    leaf: Leaf | None = None,
-    next_receive: int = 0,
-    next_change: int = 0,
-) -> FinalTransaction:
-    """Finalise a PSBT with the BIP 340 signatures (64 bytes each) of every input, in order.
-
-    Args:
-        signatures: one signature per input. For a multi-key leaf, one per key in script order, empty if that
-        key does not sign.
-        leaf: the registered leaf that all inputs are spent by, or None for the key path.
-        next_receive, next_change: see `read_spend`.
-
-    Returns:
-        The verified transaction and the finalised PSBT.
-
-    Raises:
-        PsbtRefused: "wrong-signature", "wrong-final", or any refusal of `read_spend` or `signing_tasks`.
-        ValueError: `signatures` does not have one entry per input.
-    """
-    recovery = leaf if leaf in wallet.recovery_leaves else None
-    spend = read_spend(psbt, wallet, next_receive=next_receive, next_change=next_change, leaf=recovery)
-    return finish(psbt, spend, signing_tasks(psbt, spend, wallet, leaf), signatures)
-
-
 def finish(
     psbt: bytes, spend: Spend, tasks: tuple[SigningTask, ...], signatures: Signatures
 ) -> FinalTransaction:
     """Add `signatures` to an already parsed PSBT, and return the verified transaction and the finalised PSBT.
 
     `spend` and `tasks` must be the results of `read_spend` and `signing_tasks` for exactly this `psbt`.
+
+    Raises:
+        PsbtRefused: "wrong-signature" or "wrong-final".
+        ValueError: `signatures` does not have one entry per input.
     """
     from btclib_wallet.psbt import Psbt
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from lightning.log import fee_rates, forwarding, queries, receiving
-from lightning.log.state import MAX_FORWARDS, Add, Forward, ForwardStage, Part, State
+from lightning.log.state import MAX_FORWARDS, Forward, ForwardStage, Part, State
 from lightning.log.tags import Tag
 from lightning.terms import Htlc
 from lightning.values import Refusal
@@ -18,12 +18,6 @@ def forward_of(state: State, source: bytes, htlc: Htlc, channel_id: bytes, msat:
     """Return the forward of an HTLC of the channel `source`, for the entry that `state` has begun."""
     incoming = Part(source, htlc.id, htlc.msat, htlc.expiry)
     return Forward(htlc.payment_hash, incoming, channel_id, msat, expiry, state.height)
-
-
-def add_of(forward: Forward, htlc_id: int, onion_hash: bytes) -> Add:
-    """Return the update that adds our HTLC for a forward."""
-    htlc = Htlc(True, htlc_id, forward.msat, forward.payment_hash, forward.expiry, onion_hash)
-    return Add(htlc, forward=forward.id)
 
 
 def waiting_for(state: State, channel_id: bytes) -> list[Forward]:

@@ -6,8 +6,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from worlds.settings_files import load_settings
 
-from cluster.io.settings.reading import load_settings
 from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend, read_chain
 from policy.profile.tree import Fields, ProfileError
 

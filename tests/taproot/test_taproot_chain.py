@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from signers.lone_signer import LoneSigner
+from worlds.finalising import finalise
 from worlds.values import replace
 
 from assent.demo.regtest import RegtestChain
@@ -20,7 +21,6 @@ from taproot import (
     Payment,
     WalletPath,
     build_psbt,
-    finalise,
     read_spend,
     signing_tasks,
 )

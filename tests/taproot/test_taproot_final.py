@@ -14,6 +14,7 @@ from btclib_wallet.psbt import Psbt
 from conformance import bip328, bip341
 from conformance.vector_files import official, parameters, skip_without_official
 from signers.lone_signer import LoneSigner
+from worlds.finalising import finalise
 from worlds.psbt_mutations import WITNESS_UTXO, draft
 from worlds.values import replace
 
@@ -25,7 +26,6 @@ from taproot import (
     Spend,
     WalletPath,
     build_psbt,
-    finalise,
     finish_transaction,
     read_spend,
     signing_tasks,

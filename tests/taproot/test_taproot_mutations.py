@@ -9,6 +9,7 @@ from hashlib import sha256
 import pytest
 from signers.lone_signer import LoneSigner
 from worlds.call_counts import at_most_calls
+from worlds.finalising import finalise
 from worlds.psbt_mutations import Mutation, compact, draft, random_mutations, structured_mutations
 from worlds.repeats import few
 
@@ -20,7 +21,6 @@ from taproot import (
     Spend,
     WalletPath,
     build_psbt,
-    finalise,
     read_spend,
     signing_tasks,
 )

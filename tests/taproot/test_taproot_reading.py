@@ -6,6 +6,7 @@ from __future__ import annotations
 import pytest
 import wallycore
 from signers.lone_signer import LoneSigner
+from worlds.finalising import finalise
 from worlds.psbt_mutations import OUT_TAP_DERIVATION, TAP_DERIVATION, draft
 from worlds.values import replace
 
@@ -21,7 +22,6 @@ from taproot import (
     Spend,
     WalletPath,
     build_psbt,
-    finalise,
     inspect_psbt,
     read_spend,
     require_c_backend,

@@ -8,6 +8,7 @@ from btclib_wallet.psbt import Psbt
 from msgspec.structs import replace
 from signers.lone_signer import LoneSigner
 from worlds.damage import altered
+from worlds.finalising import finalise
 from worlds.psbt_mutations import MAGIC, TAP_DERIVATION, TAP_MERKLE_ROOT, WITNESS_UTXO, draft, sized
 from worlds.values import replace as replace_any
 
@@ -18,7 +19,6 @@ from taproot import (
     PsbtRefused,
     PublicWallet,
     build_psbt,
-    finalise,
     finish,
     finish_transaction,
     read_spend,

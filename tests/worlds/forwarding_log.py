@@ -6,12 +6,13 @@ from worlds.nested import fresh
 from worlds.paying_log import EXPIRY, FEE_MSAT, MSAT
 
 from lightning.log import queries
-from lightning.log.forward_queries import add_of, forward_of
+from lightning.log.forward_queries import forward_of
 from lightning.log.forwarding import DELTA_BLOCKS
 from lightning.log.opening import first_balances
 from lightning.log.state import Add, Fail
 from lightning.log.steps import StartForward
 from lightning.preimages import hash_of
+from lightning.terms import Htlc
 
 
 class Forwards(paying_log.Payments):
@@ -70,7 +71,9 @@ class Forwards(paying_log.Payments):
 
     def adding(self, forward, *, nth=0, **changes):
         """Return the update that adds a forward as the `nth` of our next HTLCs downstream."""
-        add = add_of(forward, self.down().channel.our_next_htlc_id + nth, fresh())
+        htlc_id = self.down().channel.our_next_htlc_id + nth
+        htlc = Htlc(True, htlc_id, forward.msat, forward.payment_hash, forward.expiry, fresh())
+        add = Add(htlc, forward=forward.id)
         return replace(add, htlc=replace(add.htlc, **changes))
 
     def signing(self, *updates):

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 
-from cluster.io.settings.reading import read_policy_text
 from cluster.io.settings.strict_yaml import (
     MAX_DEPTH,
     MAX_FILE_BYTES,
@@ -28,16 +26,10 @@ __all__ = [
     "READERS",
     "profile_of_text",
     "profile_of_texts",
-    "load_profile",
     "MAX_FILE_BYTES",
     "MAX_DEPTH",
     "MAX_NODES",
 ]
-
-
-def load_profile(path: Path) -> Profile:
-    """Load the policy profile in a file. Raise SettingsError, with file, line and key path, if it is invalid."""
-    return profile_of_text(read_policy_text(path), str(path))
 
 
 READERS = Readers(read_payee, zone_of, descriptor_scripts)

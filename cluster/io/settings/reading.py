@@ -8,16 +8,10 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.errors import StateError, one_line
-from cluster.io.settings.strict_yaml import MAX_FILE_BYTES, POLICY_TOO_LARGE, SettingsError, parse_settings
+from cluster.io.settings.strict_yaml import MAX_FILE_BYTES, POLICY_TOO_LARGE, SettingsError
 from cluster.io.settings.user_files import read_user_file
-from policy.profile.tree import Node
 
-__all__ = ["load_settings", "read_policy_text", "read_settings_text"]
-
-
-def load_settings(path: Path) -> Node:
-    """Read and parse a settings file. Raise SettingsError if it is missing or invalid."""
-    return parse_settings(read_settings_text(path), str(path))
+__all__ = ["read_policy_text", "read_settings_text"]
 
 
 def read_policy_text(path: Path) -> str:

@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from worlds.settings_files import load_profile
 
 from cluster.errors import ConfigError
-from cluster.io.settings.files import MAX_FILE_BYTES, SettingsError, load_profile, profile_of_text
+from cluster.io.settings.files import MAX_FILE_BYTES, SettingsError, profile_of_text
 from cluster.io.settings.reading import read_settings_text
 
 GOOD = """\

@@ -13,17 +13,17 @@ import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
 from worlds.call_counts import at_most_calls
+from worlds.settings_files import load_profile, load_settings
 
 from cluster.errors import ConfigError
 from cluster.io.settings.files import (
     MAX_DEPTH,
     MAX_FILE_BYTES,
     SettingsError,
-    load_profile,
     parse_settings,
     profile_of_text,
 )
-from cluster.io.settings.reading import load_settings, read_settings_text
+from cluster.io.settings.reading import read_settings_text
 from cluster.io.settings.strict_yaml import Parser, tree_of
 from policy.profile.profile import Profile
 from policy.profile.tree import Entry, Mapping, Node, Scalar, Sequence

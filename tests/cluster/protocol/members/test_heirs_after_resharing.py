@@ -5,6 +5,7 @@ import json
 
 import pytest
 from worlds.bitcoin_rules import core_accepts
+from worlds.finalising import finalise
 from worlds.nodes import OPEN
 from worlds.outside import Outsiderly
 from worlds.reshared import ResharedWorld
@@ -23,7 +24,6 @@ from taproot import (
     WalletKey,
     WalletPath,
     build_psbt,
-    finalise,
     read_spend,
     signing_tasks,
 )
