@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import click
 
 kdf_memory_option = click.option(
@@ -62,4 +64,29 @@ roster_compared_option = click.option(
         "Do not ask you to compare the roster's fingerprint with the other members. Use this only if you "
         "have already done so."
     ),
+)
+
+cookie_file_option = click.option(
+    "--cookie-file",
+    type=click.Path(path_type=Path),
+    help="Bitcoin Core's RPC cookie file (default: in Core's data directory).",
+)
+
+password_file_option = click.option(
+    "--password-file",
+    type=click.Path(path_type=Path),
+    help="File with USER:PASSWORD for Bitcoin Core's RPC; it must have mode 600.",
+)
+
+tx_option = click.option(
+    "--tx",
+    is_flag=True,
+    help="Print the signed transaction as hex. No PSBT file is written unless you also give --out.",
+)
+
+air_gapped_option = click.option(
+    "--to",
+    default="",
+    metavar="NAME",
+    help="Name of the air-gapped signer (needed only if there are several).",
 )

@@ -25,7 +25,7 @@ from assent._device.processes.processes import detached, log_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
-from assent.cli.options import kdf_memory_option
+from assent.cli.options import cookie_file_option, kdf_memory_option, password_file_option
 from assent.cli.process_log import log_flood_risk, log_stop, log_swap_risk, with_log_format
 from assent.events import Level
 from assent.log import Log
@@ -60,16 +60,8 @@ def oracle() -> None:
         "serves block filters. Several must agree. The first run needs it."
     ),
 )
-@click.option(
-    "--cookie-file",
-    type=click.Path(path_type=Path),
-    help="Bitcoin Core's RPC cookie file (default: in Core's data directory).",
-)
-@click.option(
-    "--password-file",
-    type=click.Path(path_type=Path),
-    help="File with USER:PASSWORD for Bitcoin Core's RPC; it must have mode 600.",
-)
+@cookie_file_option
+@password_file_option
 @click.option("--socks", metavar="HOST:PORT", help="Reach the backend through this SOCKS5 proxy, or `none`.")
 @click.option(
     "--listen", metavar="tcp://ADDRESS:PORT", help=f"Where to answer anyone (default: {DEFAULT_LISTEN})."

@@ -12,6 +12,7 @@ from assent._client.psbt.cosigners import export_psbt, import_on_client, import_
 from assent._client.psbt.inspection import inspect
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.options import tx_option
 from assent.cli.psbt_files import PsbtFile, need_free
 from cluster.errors import UsageError
 from cluster.process.config import read_config
@@ -110,11 +111,7 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
 @click.option(
     "--out", type=click.Path(path_type=Path), help="Output file (default: NAME.signed.psbt next to FILE)."
 )
-@click.option(
-    "--tx",
-    is_flag=True,
-    help="Print the signed transaction as hex. No PSBT file is written unless you also give --out.",
-)
+@tx_option
 def import_(call: Call, *, file: Path, wallet: str, leaf: str, out: Path | None, tx: bool) -> None:
     """Finalize and verify the PSBT in FILE after an external co-signer has signed it.
 

@@ -12,7 +12,7 @@ from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt
 from assent._client.signing.signing import SigningResult
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from assent.cli.options import leaf_option
+from assent.cli.options import leaf_option, tx_option
 from assent.cli.psbt_files import PsbtFile, need_free
 from assent.events import Level
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
@@ -55,11 +55,7 @@ __all__ = ["write_for_cosigner", "sign"]
     type=click.Path(path_type=Path),
     help="File for the signed PSBT (default: NAME.signed.psbt next to FILE).",
 )
-@click.option(
-    "--tx",
-    is_flag=True,
-    help="Print the signed transaction as hex. No PSBT file is written unless you also give --out.",
-)
+@tx_option
 @click.option(
     "--timeout",
     default="10m",

@@ -13,6 +13,7 @@ from assent._device.settings.node_settings import save_settings
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from assent.cli.node_settings import apply_settings, now_option
+from assent.cli.options import cookie_file_option, password_file_option
 from assent.events import Level
 from cluster.errors import ChainError, UsageError, one_line
 from cluster.io.storage.datadir import DataDir
@@ -55,16 +56,8 @@ def test(call: Call, *, node: bool) -> None:
 @common
 @passphrase_options
 @click.argument("urls", nargs=-1, required=True, metavar="URL...")
-@click.option(
-    "--cookie-file",
-    type=click.Path(path_type=Path),
-    help="Bitcoin Core's RPC cookie file (default: in Core's data directory).",
-)
-@click.option(
-    "--password-file",
-    type=click.Path(path_type=Path),
-    help="File with USER:PASSWORD for Bitcoin Core's RPC; it must have mode 600.",
-)
+@cookie_file_option
+@password_file_option
 @click.option(
     "--certificate",
     default="",

@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.options import air_gapped_option
 
 
 @click.command(short_help="Make a payment's whole round trip (online device).")
@@ -20,12 +21,7 @@ from assent.cli.call import Call, common, passphrase_options
     metavar="FOLDER",
     help="Folder on the drive that you carry to the air-gapped signer and back.",
 )
-@click.option(
-    "--to",
-    default="",
-    metavar="NAME",
-    help="Name of the air-gapped signer (needed only if there are several).",
-)
+@air_gapped_option
 def carry(call: Call, *, request: str, out: Path, to: str) -> None:
     """Approve a waiting payment, export it, wait for the air-gapped signer's answer, and finish the payment.
 

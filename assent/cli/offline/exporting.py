@@ -17,6 +17,7 @@ from assent.cli.drive.step_lines import there_line
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
+from assent.cli.options import air_gapped_option
 from assent.events import Level
 from cluster.errors import UsageError, one_line
 from cluster.protocol.requests.match_words import request_words
@@ -27,12 +28,7 @@ from cluster.protocol.requests.subject import request_number
 @common
 @passphrase_options
 @click.argument("request", metavar="[ID]", default="")
-@click.option(
-    "--to",
-    default="",
-    metavar="NAME",
-    help="Name of the air-gapped signer (needed only if there are several).",
-)
+@air_gapped_option
 @click.option(
     "--with",
     "others",
