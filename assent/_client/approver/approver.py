@@ -46,6 +46,7 @@ __all__ = [
     "find_request",
     "find_shown",
     "list_requests",
+    "require_list",
     "send_reply",
     "wallet_title",
 ]
@@ -196,7 +197,7 @@ def list_requests(connection: PersonConnection, progress: Progress, *, include_e
         entries = [entry for entry in person.listed or () if include_ended or entry.state == StatusState.OPEN]
         ids |= dict.fromkeys(entry.request_id for entry in entries)
         faults |= person.unread
-    _require_list(connection)
+    require_list(connection)
     store_shown(connection.datadir, ids)
     views = without_renewed(person.views[request_id] for request_id in ids if request_id in person.views)
     unparsed = [request_id for request_id in ids if request_id in faults and request_id not in person.views]
@@ -230,7 +231,7 @@ def find_request(connection: PersonConnection, prefix: str, progress: Progress) 
     view, codes = find_shown(connection, prefix, fetch, connection.person)
     if view is not None:
         return view
-    _require_list(connection)
+    require_list(connection)
     if not codes:
         raise UsageError(f"no request {prefix} is open; `assent requests` lists the ids", code="unknown-id")
     if len(codes) > 1:
@@ -327,6 +328,7 @@ def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progr
     connection.wait(lambda: all(view.nodes for view in person.views.values()), _ANSWERS_S)
 
 
-def _require_list(connection: PersonConnection) -> None:
+def require_list(connection: PersonConnection) -> None:
+    """Raise PeerError if the coordinator has not sent its list."""
     if not connection.person.has_listed:
         raise PeerError(connection.silence, code="coordinator-unreachable")

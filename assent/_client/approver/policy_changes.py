@@ -11,13 +11,13 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from assent._client.approver.approver import LOOK_S, ListIncomplete, find_shown
+from assent._client.approver.approver import LOOK_S, ListIncomplete, find_shown, require_list
 from assent._client.approver.shown_ids import store_shown
 from assent.events import Progress
 from cluster.admin.approver_changes import change_at_approver
 from cluster.admin.pending import ChangeShown
 from cluster.devices.person_changes import ChangeView
-from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
+from cluster.errors import Refused, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.roster.roster import Roster
@@ -54,7 +54,7 @@ def list_changes(connection: PersonConnection, roster: Roster, progress: Progres
     """Fetch the announced changes from every coordinator. Raise PeerError if no coordinator replies."""
     for _ in connection.rounds():
         _fetch(connection, progress)
-    _require_list(connection)
+    require_list(connection)
     listing = connection.person.changes
     views = listing.views
     store_shown(connection.datadir, views)
@@ -82,7 +82,7 @@ def find_change(connection: PersonConnection, prefix: str, progress: Progress) -
     view, codes = find_shown(connection, prefix, fetch, listing)
     if view is not None:
         return view
-    _require_list(connection)
+    require_list(connection)
     if not codes:
         raise UsageError(
             f"no change {prefix} is announced; `assent policy changes` lists the ids", code="unknown-id"
@@ -133,8 +133,3 @@ def _fetch(connection: PersonConnection, progress: Progress) -> None:
     connection.send(person.look(set(), now(), os.urandom(32)))
     if not connection.wait(lambda: person.has_proposals and person.is_loaded, LOOK_S):
         progress(ListIncomplete(person.trouble))
-
-
-def _require_list(connection: PersonConnection) -> None:
-    if not connection.person.has_listed:
-        raise PeerError(connection.silence, code="coordinator-unreachable")
