@@ -41,7 +41,7 @@ export function length(ms) {
 }
 
 // A time that is left, without minutes if it is hours. The terminal rounds alike (`remaining` in policy/profile/wording.py).
-export const remaining = (ms) => length(ms > 3 * 3_600_000 ? Math.round(ms / 3_600_000) * 3_600_000 : ms);
+export const remaining = (ms) => length(ms > 3 * 3_600_000 ? Math.floor((ms + 300_000) / 3_600_000) * 3_600_000 : ms);
 
 export const until = (ms) => remaining(ms - Date.now());
 

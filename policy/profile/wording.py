@@ -61,7 +61,7 @@ def remaining_of(left_ms: int, whole_ms: int) -> str:
 
 def _rounded(milliseconds: int) -> int:
     if milliseconds > 3 * _HOUR:
-        return (milliseconds + _HOUR // 2) // _HOUR * _HOUR
+        return (milliseconds + 5 * _MINUTE) // _HOUR * _HOUR  # down, as it may be the time left to object
     return -(-milliseconds // _MINUTE) * _MINUTE
 
 

@@ -95,6 +95,7 @@ def test_the_page_and_the_terminal_round_a_time_alike():
     on_page = subprocess.run(["node", "-e", script], capture_output=True, check=True, text=True).stdout
     assert [f"about {line}" for line in on_page.splitlines()] == [remaining(ms) for ms in times]
     assert remaining(3 * DAY_MS + 2 * MINUTE_MS) == remaining(3 * DAY_MS - 40) == "about 3 days"
+    assert remaining(4 * HOUR_MS - 10 * MINUTE_MS) == "about 3 hours"
 
 
 def test_an_offline_device_does_not_say_who_has_yet_to_approve(handler, looked):

@@ -12,7 +12,7 @@ from worlds.paper_service import _run_briefly
 from assent._client.payments.driving import attending
 from cluster.devices.client_views import SigningView
 from cluster.errors import PeerError
-from cluster.process.device_connection import ClientConnection
+from cluster.process.device_connection import CONNECT_S, ClientConnection
 from cluster.protocol.messages.states import StatusState
 from taproot import Network, script_to_address
 
@@ -52,6 +52,7 @@ def test_a_coordinator_that_goes_away_after_a_verdict_is_waited_for(make, monkey
     def interrupted(connection, *arguments, **options):
         if connection.client.signing and connection.client.cluster.heard and not waits:
             waits.append(time.monotonic())
+            time.sleep(CONNECT_S + 1)
             raise PeerError("it cannot be reached", code="coordinator-unreachable")
         return wait(connection, *arguments, **options)
 

@@ -15,6 +15,7 @@ from cluster.process.device_connection import now
 from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.possible_quorums import MOST_SEARCHED
 from policy.profile.wording import place
 from taproot import SpendOutput
 
@@ -25,9 +26,6 @@ RESUME = "run the same command again to resume"
 
 SENDER_REFUSED = "sender_refused"
 """The fact of a refusal whose only cause is that the client's key is suspended or removed."""
-
-_MOST_SEARCHED = 10
-"""With more nodes, only the likeliest quorums are tried, so finding none proves nothing."""
 
 
 def outcome_error(
@@ -85,7 +83,9 @@ def outcome_error(
 
 def blocking_refusal(view: SigningView, verdicts: Verdicts) -> Refused | None:
     """Return the error for an open request if unexpired verdicts show that every quorum needs a refuser."""
-    if not verdicts.names(Decision.REFUSE) or len(view.subject.route.nodes) > _MOST_SEARCHED:
+    if (
+        not verdicts.names(Decision.REFUSE) or len(view.subject.route.nodes) > MOST_SEARCHED
+    ):  # only a full search proves it
         return None
     now_ms = now().wall_ms
     current = {key: it for key, it in view.nodes.items() if it.verdict and it.verdict.expires_at_ms >= now_ms}

@@ -187,8 +187,8 @@ def _contradicts(request: OwnRequest, report: Report) -> bool:
     """Return True if this device has seen a payment signed or paid that the first device calls unsent."""
     is_signed = request.state in ("final", "may-be-signed")
     if report.stage is Stage.LN_FAILED:
-        return request.state == "final" or request.payment_progress == "paid"
-    if report.stage in (Stage.FEE_ONLY, Stage.MOVING):
+        return is_signed or request.payment_progress == "paid"
+    if report.stage in (Stage.FEE_ONLY, Stage.MOVING, Stage.RECEIVED):
         return is_signed and bool(request.payments)
     is_denied = report.stage in _NOT_SENT or (report.stage is Stage.CONFLICT and report.can_be_mined)
     return is_denied and is_signed and request.payments != ()

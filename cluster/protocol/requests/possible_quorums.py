@@ -22,7 +22,7 @@ from policy.quorum import NO_DEMANDS, Conditions, Seat
 MOST_CHOICES = 300
 """The most quorums of one size, or choices of people, that are compared."""
 
-_MOST_SEARCHED = 10
+MOST_SEARCHED = 10
 """Up to so many nodes, every quorum is compared. Among more, only the likeliest are."""
 
 NodeAct = Literal["owner", "connect", "carry", "answer", "unknown"]
@@ -83,7 +83,7 @@ class PossibleQuorums:
                     return structs.replace(
                         act, is_optional=True, instead=instead, is_after_wait=is_after_wait
                     )
-                is_unproven |= len(nodes) > _MOST_SEARCHED and len(nodes) >= _least(self.subject)
+                is_unproven |= len(nodes) > MOST_SEARCHED and len(nodes) >= _least(self.subject)
         return structs.replace(act, is_optional=is_unproven)
 
     def _without(self, act: Act, absent: frozenset[str]) -> tuple[Candidate, ...]:
@@ -139,7 +139,7 @@ def _quorums(subject: Subject, nodes: Sequence[Candidate]) -> Iterator[tuple[Can
     )
     likely_sizes = {least, len(roles), len(roles) + 1, *(node.conditions.need_nodes for node in nodes)}
     for size in range(least, len(nodes) + 1):
-        if size in likely_sizes or len(nodes) <= _MOST_SEARCHED:
+        if size in likely_sizes or len(nodes) <= MOST_SEARCHED:
             yield from islice(combinations(likeliest, size), MOST_CHOICES)
 
 

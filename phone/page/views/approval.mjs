@@ -10,7 +10,7 @@ import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
 import { proofApproval } from "./proof.mjs";
 import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
-import { isRefusedElsewhere, overruling, refuse } from "./refusing.mjs";
+import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
 import { budgetLines, needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo, nextEnd } from "./timeline.mjs";
@@ -128,7 +128,7 @@ export async function approval(app, { id }, isOld) {
     ],
     acts: [
       step ? button(t("do.approve"), () => app.go(step, { id }, { replace: true }), look) : button(t("do.approve"), () => approve(app, one), `${look} key`),
-      button(t("do.refuse"), async () => { await refuse(app, one); await follow(app, one); }, "no"),
+      button(t("do.refuse"), async () => { await app.ask({ do: "answer", id: one.id, yes: false }); await follow(app, one); }, "no"),
       button(t("approval.wrong"), wrong, "wrong"),
     ],
   };

@@ -10,7 +10,7 @@ import { obstacles } from "./devices.mjs";
 import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, lacksIntent, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
-import { cancelRefused, refuse } from "./refusing.mjs";
+import { cancelRefused } from "./refusing.mjs";
 import { hasThawed, sendAgainButton, speedUp } from "./replace.mjs";
 import { claim, feeRows, invoiceClaims, payeeTexts, requestProof } from "./spend.mjs";
 import { hasStopped, isRefusedByOwner, isRefusedHere, toneOf } from "./stages.mjs";
@@ -166,7 +166,7 @@ function more(app, one) {
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
     !awaitsAbsent(one) && !mustBeCarried(one) && carrying(app, one),
-    mayRefuse && button(t("payment.refuse"), async () => { await refuse(app, request); await app.again(); }, "no"),
+    mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
   );
 }
 

@@ -1,4 +1,4 @@
-// The step between a refusal on another device and the passkey, and refusing a request.
+// The step between a refusal on another device and the passkey, and cancelling a payment that another device started.
 import { button, card, el } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
@@ -39,6 +39,3 @@ export async function cancelRefused(app, request) {
   const draft = await draftCancel(app, request);
   if (draft) await app.go("cancel", draft);
 }
-
-// The first device withdraws a sole owner's refused payment by itself, as soon as it learns of the refusal.
-export const refuse = (app, request) => app.ask({ do: "answer", id: request.id, yes: false });

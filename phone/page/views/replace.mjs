@@ -1,6 +1,7 @@
 // Speeding a payment up, and cancelling it. Both replace its transaction, so both are drafts that need approvals.
 import { money } from "../amounts.mjs";
 import { button, card, details, facts, notice } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { ownRate, rateCard, withAnyRate } from "./own-rate.mjs";
 import { confirm, notices, redraft, whoApproves } from "./review.mjs";
@@ -71,7 +72,7 @@ export function sendAgainButton(app, { wallet, id, payment, request }) {
 export function cancel(app, one) {
   const carryOut = async () => {
     await confirm(app, one);
-    if (one.next) await redraft(app, one.next);
+    if (one.next) await redraft(app, one.next).catch((error) => { throw new Failure(t("resend.failed", { why: error.message })); });
   };
   const payments = one.earlier.outputs.map((paid) => ({ to: paid.address ?? "", amount_sats: paid.sats, unverified_name: paid.name }));
   return {

@@ -31,7 +31,7 @@ async function send(app, { spend, wallet, on_chain: onChain, earlier_fee_sats: e
 
 // Return true if a draft only continues a request that this device's rules have refused, and would not refuse now.
 export async function isStuck(app, { earlier, needs, txid }) {
-  if (!earlier?.request_id || !needs || needs.own === "refuse") return false;
+  if (earlier?.status !== "awaiting_approval" || !earlier.request_id || !needs || needs.own === "refuse") return false;
   const [request] = (await app.ask({ do: "find", prefix: earlier.request_id })).found;
   return request?.state === "refused" && request.txid === txid && !isRefusedByOwner(request);
 }

@@ -74,9 +74,9 @@ def test_a_diff_of_two_files_names_the_old_one(tmp_path, capsys, monkeypatch):
     [
         (10, 10, "10 seconds"),
         (80, 90, "1 minute 30 seconds"),
-        (13_000, 13_200, "3 hours 40 minutes"),
-        (129_000, 129_600, "36 hours"),
-        (172_000, 172_800, "2 days"),
+        (13_000, 13_200, "3 hours"),
+        (129_000, 129_600, "35 hours"),
+        (172_000, 172_800, "47 hours"),
     ],
 )
 def test_the_rest_of_a_delay_is_never_more_than_the_whole(left_s, whole_s, words):

@@ -20,7 +20,7 @@ from assent._client.signing.verdicts import last_answers, node_verdict, report_n
 from assent._client.syncing.state import SyncedWallet
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, PeerError, Waiting
-from cluster.process.device_connection import ClientConnection
+from cluster.process.device_connection import CONNECT_S, ClientConnection
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 
@@ -30,6 +30,7 @@ _VERDICTS_S = 15.0
 """How long the nodes get after the greeting and after each new approval, even if the caller does not want to wait."""
 
 _LOOK_EVERY_S = 1.0
+
 _COLLECT_S = 2.0
 
 _UNANSWERED = (StatusState.ASKED_BEFORE, StatusState.FINAL)
@@ -116,13 +117,14 @@ class AttendedRequests:
             verdicts = [node_verdict("", node) for node in view.nodes.values()]
             if view.open and with_delay(payment, attempt, verdicts).needs_longer_request(now_ms):
                 is_step_due = True
-            elif time.monotonic() >= look_at and self._approvals is not None:
+            elif time.monotonic() >= look_at:
                 look_at, is_step_due = time.monotonic() + _LOOK_EVERY_S, has_step()
             return is_step_due
 
         end_s = 0.0
         while end_s < self._end_s and not is_step_due:  # each approval gives the nodes more time
             end_s = self._end_s
+            started_s = time.monotonic()
             try:
                 shown.wait(
                     client,
@@ -135,7 +137,7 @@ class AttendedRequests:
             except PeerError:
                 if not connection.client.cluster.heard or connection.are_all_refused():
                     raise
-                if time.monotonic() < end_s:
+                if started_s + CONNECT_S <= time.monotonic() < end_s:
                     end_s = 0.0  # the coordinator may be restarting
         if view.final is not None or view.parts:
             client.progress(shown.signed_event(client))

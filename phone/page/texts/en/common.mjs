@@ -16,7 +16,7 @@ export default {
   "line.connecting": "Connecting",
   "line.locked": "Locked",
   "line.not-joined": "Not set up",
-  "line.answer-kept": "This device is offline. Your answer is kept, and takes effect once it is connected again.",
+  "line.answer-kept": "This device is offline. Your answer is kept, and takes effect once it is connected again. Keep this app open; until then the others may sign.",
 
   "do.back": "Back",
   "do.cancel": "Cancel",

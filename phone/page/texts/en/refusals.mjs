@@ -7,4 +7,5 @@ export default {
   "overrule.unsure": "Tick the box first, or go back.",
   "overrule.send": "Send anyway",
   "overrule.back": "Do not send",
+  "refusing.not-here": "It is refused, but cannot be cancelled from here. Cancel it on {first} to free its coins.",
 };

@@ -38,7 +38,7 @@ export default {
   "home.partly-frozen": "“{wallet}” is only partly frozen",
   "home.partly-frozen.lead": "The other devices can still send payments.",
   "home.offline": "You are offline",
-  "home.offline.lead": "Your money is safe, but you cannot start a payment. An approval or refusal is kept, and takes effect once this app is connected again. Check your connection, and that {first} is on.",
+  "home.offline.lead": "Your money is safe, but you cannot start a payment. An approval or refusal is kept, and takes effect once this app is connected again; until then the others may sign. Check your connection, and that {first} is on.",
   "home.partly": "This phone cannot reach {first}",
   "home.partly.lead": "You cannot send, and the balance may be old. Your answers and freezes still reach the other devices, through {name}.",
   "home.paper.skipped": "Seed phrase not written down",
@@ -133,6 +133,7 @@ export default {
   "speed.144.time": "Up to a day",
 
   "resend.advice": "The freeze is over, but this device cannot take its refusal back. Cancel the payment, and send it again if it is wanted.",
+  "resend.failed": "It is cancelled, but no new payment was made. Other devices may have signed the old one, so ask the payee before you type it again. The cause: {why}",
   "resend.button": "Cancel and send again",
   "resend.title": "Cancel it, and send it again?",
   "resend.lead": "This payment still waits, but this device refused it earlier and cannot take that back. Cancelling is free. You then review the new payment, and only one of the two can ever be paid.",

@@ -108,7 +108,9 @@ def test_a_first_device_cannot_call_unsent_what_this_device_has_signed(name, sta
     [
         (Stage.FEE_ONLY, {"state": "final", "payments": [{}]}),
         (Stage.MOVING, {"state": "may-be-signed", "payments": [{}]}),
+        (Stage.RECEIVED, {"state": "final", "payments": [{}]}),
         (Stage.LN_FAILED, {"state": "final"}),
+        (Stage.LN_FAILED, {"state": "may-be-signed"}),
         (Stage.LN_FAILED, {"state": "closed", "payment_progress": "paid"}),
     ],
 )
