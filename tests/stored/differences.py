@@ -23,6 +23,8 @@ def differences(stored: object, today: object, place: str = "it") -> list[str]:
         today = re.sub(r" to \d+ payees?,(?= in a batch)", "", today)
     if isinstance(stored, str) and today != stored:
         stored = stored.replace(" assumed evil", " assumed malicious")  # sentences may change
+        if isinstance(today, str):  # "must" is now kept for what every quorum needs
+            today = re.sub(r" (is|are) asked to (\w+) \(.*? may sign instead\)", r" must \2", today)
     if isinstance(stored, dict) and isinstance(today, dict):
         kept = [name for name in stored if name not in PASSING]
         gone = [f"{place}.{name} is gone" for name in kept if name not in today]

@@ -27,7 +27,11 @@ def answer_requests(patch: pytest.MonkeyPatch, ask) -> None:
 
     def send(attended, requests):
         for request in requests:
-            signing.ask(attended._client, request.subject, request.earlier, 0, request.life_s)
+            _, verdicts = signing.ask(attended._client, request.subject, request.earlier, 0, request.life_s)
+            if answers := verdicts.answers():
+                attended._wallet.ledger.index.store_verdicts(
+                    request.subject.spend.txid, answers, is_delayed=False
+                )
 
     patch.setattr(signing, "ask", ask)
     patch.setattr(AttendedRequests, "send", send)

@@ -205,7 +205,8 @@ def test_a_node_that_comes_back_without_an_anchor_says_what_to_type(
     words = ("--name", "node0", "--backup", str(copy), "--words-file", str(seed_phrase), "--yes")
     assert run(["recover", *words, "--datadir", str(datadir.root), "--kdf-memory", "19", *PASS]) == 0
     assert not read_config(datadir).anchor
-    command = capsys.readouterr().err.splitlines()[-1].partition(": ")[2]
+    [line] = [line for line in capsys.readouterr().err.splitlines() if "To keep a guard file" in line]
+    command = line.partition("run: ")[2]
     subprocess.run(["/bin/sh", "-c", command], check=True)
     assert read_config(datadir).anchor == str(datadir.root / "regtest-2.anchor")
     datadir.root.chmod(0o770)
