@@ -65,7 +65,7 @@ def test_a_refusal_frees_the_coins_once_the_command_is_repeated(pocket):
 
 def test_history_names_the_payee_and_amount_of_an_unsigned_payment(pocket):
     leave_unsigned(pocket)
-    assert [set(payment) for payment in pocket("history")["unfinished"]] == [{"txid", "state"}]
+    assert [set(payment) for payment in pocket("history")["unfinished"]] == [{"txid", "state", "summary"}]
     assert f"30_000sat to {MINER}" in pocket.said
 
 
