@@ -222,7 +222,7 @@ def test_a_name_that_looks_like_an_address_redirects_nothing(page, pocket):
 def test_coins_are_listed_largest_first_in_pages(page, pocket):
     pocket.node.confirm(pocket.node.tx([], [(pocket.own(2), 1_000 + n) for n in range(COINS_PER_PAGE)]))
     largest = page("coins")["coins"][0]
-    pocket("label", f"{largest['txid']}:{largest['vout']}", "Reserve", "--freeze")
+    pocket("label", largest["coin"], "Reserve", "--freeze")
     first, second = page("coins"), page("coins", skip=COINS_PER_PAGE)
     assert [(c["sats"], c["use"], c["label"]) for c in first["coins"][:2]] == [
         (9_000_000, "frozen", "Reserve"),

@@ -2,6 +2,7 @@
 """The ready company keeps payees, pays a batch and lists its coins in Chromium. The tests are one story, in order."""
 
 import os
+import re
 from contextlib import ExitStack, closing
 from pathlib import Path
 
@@ -161,6 +162,7 @@ def test_a_treasurer_sees_first_what_waits_and_then_payees_and_coins(company, pa
     anna.press("Coins")
     anna.reads("Order 1036")
     assert len(rows_of(anna, "tbody tr")) == 3 and "Held for a payment" in anna.text
+    assert len(re.findall(r"[0-9a-f]{64}:\d", anna.text)) == 3
     look(anna, "coins")
     anna.press("Payees")
     anna.reads("Name from “home”")

@@ -58,8 +58,8 @@ def test_a_node_is_asked_ever_more_rarely_for_a_relayed_answer(monkeypatch):
     pauses = []
     clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
     monkeypatch.setattr("assent._client.relayed.connection.time", clock)
-    monkeypatch.setattr(ServiceConnection, "_failure", lambda _, state: RelayError(state))
-    node = SimpleNamespace(datadir=None, wallet_call=lambda _: SimpleNamespace(state="forwarded"))
+    monkeypatch.setattr(ServiceConnection, "_failure", lambda _, state, host: RelayError(state))
+    node = SimpleNamespace(datadir=None, wallet_call=lambda _: SimpleNamespace(state="forwarded", host=""))
     with pytest.raises(RelayError):
         ServiceConnection(node, None, None)._answer_to("")
     assert pauses == sorted(pauses)

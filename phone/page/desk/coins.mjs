@@ -18,7 +18,7 @@ const opening = ({ leaf, is_open: isOpen, opens_time: time }) =>
 
 const cells = (coin) => [
   [coin.label ? el("bdi", {}, visible(coin.label)) : el("span", { class: "soft" }, t("desk.coins.unlabelled")), el("small", {}, abridged(coin.address)), (coin.leaves ?? []).map(opening)],
-  el("code", {}, `${coin.txid}:${coin.vout}`),
+  el("code", {}, coin.coin),
   t("desk.coins.confirmations", { count: coin.confirmations, number: grouped(coin.confirmations) }),
   pill(TONES[coin.use], t(`desk.coins.use.${coin.use}`)),
   el("b", {}, hideable(coin.sats)),

@@ -185,7 +185,7 @@ def test_no_screen_sends_the_owner_to_the_signer_if_the_tap_confirms_the_date_an
     assert world.judgement(view, "phone").conditions.roles == ("role2",)
     stills = {world.shown(view, name).approvals.still for name in ("home", "phone")}
     assert {still.acts for still in (*stills, Verdicts(world.roster).still_needed(view))} == {
-        (Act("owner", 1, ("phone",)),)
+        (Act("owner", 1, ("phone",), is_optional=True, instead=("safe",)),)
     }
     world.answer("phone", ClockConfirmed())
     world.approve(view, "phone")
