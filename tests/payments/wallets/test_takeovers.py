@@ -147,7 +147,7 @@ def test_a_command_sends_an_earlier_ones_cancellation_without_the_store(history,
     history.cluster.restart(OTHER)  # the client turns to it when the first does not know the request
     history.take("pay")
     with monkeypatch.context() as patch:
-        patch.setattr("assent._client.signing.signing.send_stored", Mock(side_effect=Crash))
+        patch.setattr("assent._client.signing.followed_requests.send_stored", Mock(side_effect=Crash))
         history.take("change", fault="down")
     assert len(history.oracle.requests) == 1
     history.take("pay", fault="down")
