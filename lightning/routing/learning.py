@@ -43,6 +43,7 @@ class Lesson(NamedTuple):
     """`is_final` means that no other route can help. `text` is part of a line, and repeats no hop's words."""
 
     is_final: bool
+    is_by_payee: bool
     text: str
     payee_height: int = 0
 
@@ -55,17 +56,19 @@ def learn(
     if route.is_blinded and _is_inside(route, failure, len(secrets) - 1):
         note_carried(graph, route, failure.hop if failure else 0, now_s)
         failed.paths[route.edges[-1].source, route.edges[-1].scid] = route.final_expiry
-        return Lesson(False, "the payee's blinded path failed")
+        return Lesson(False, False, "the payee's blinded path failed")
     if reason is None:
         failed.channels.add(route.channel_id)
-        return Lesson(False, "the peer could not read the onion")
+        return Lesson(False, False, "the peer could not read the onion")
     if failure is None:
         _avoid_route(graph, failed, route, now_s)
-        return Lesson(False, "a node on the route gave a reason that cannot be read")
+        return Lesson(False, False, "a node on the route gave a reason that cannot be read")
     name = code_name(failure.code)
     note_carried(graph, route, failure.hop, now_s)
     if failure.hop == len(secrets) - 1:
-        return Lesson(not _may_retry(failed, route, failure), f"the payee answered {name}", failure.height)
+        return Lesson(
+            not _may_retry(failed, route, failure), True, f"the payee answered {name}", failure.height
+        )
     edge = route.edges[failure.hop]
     failed.suspects.update(route.nodes[: failure.hop + 1])
     if failure.code & NODE and not failure.code & BAD_ONION:
@@ -75,7 +78,7 @@ def learn(
         _limit(graph, failed, edge, route.amounts[failure.hop + 1], now_s)
     elif not _correct(failed, edge, failure):
         _limit(graph, failed, edge, 0, now_s)
-    return Lesson(False, f"node {edge.source.hex()[:16]} answered {name}")
+    return Lesson(False, False, f"node {edge.source.hex()[:16]} answered {name}")
 
 
 def note_carried(graph: Graph, route: Route, count: int, now_s: int) -> None:
