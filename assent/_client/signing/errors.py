@@ -50,6 +50,11 @@ def outcome_error(
         )
     if not heard and not view.nodes:
         return PeerError(silence, code="coordinator-unreachable")
+    return _open_error(view, verdicts, resume)
+
+
+def _open_error(view: SigningView, verdicts: Verdicts, resume: str) -> ClusterError:
+    """Return the error for a request that is still open: whom it waits for, or why it has no quorum."""
     asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
     advice = [
         *verdicts.approval_advice(view),
