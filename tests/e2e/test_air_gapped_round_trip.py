@@ -209,12 +209,12 @@ def test_it_ends_if_the_payment_is_cancelled_or_refused(owner):
     eventually(lambda: newest_payment(owner.safe)["status"] == "failed")
 
 
-def test_a_refusal_on_the_phone_stops_it_until_it_is_repeated(owner):
+def test_a_refusal_on_the_phone_withdraws_it_and_she_can_pay_again(owner):
     at = owner.pays("0.75btc")
     assert owner.devices.run("phone", "refuse", owner.payment()["request_id"]).returncode == 0
-    assert at.end() == 4 and "phone refused meanwhile" in at.screen, at.screen
-    at = owner.pays("0.75btc", approves=False)
-    at.see("(?s)refused by phone.*Waiting for the answer")
+    assert at.end() == 4, at.screen
+    eventually(lambda: newest_payment(owner.safe)["status"] == "withdrawn")
+    at = owner.pays("0.75btc")
     owner.signs()
     owner.sees_sent(at)
 
