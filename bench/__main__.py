@@ -52,7 +52,7 @@ PARTS = (
     "joining",
     "phone",
 )
-WITH_ROWS = ("speed", "withdrawals", "channels")
+WITH_ROWS = ("release", "speed", "withdrawals", "channels")
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
 

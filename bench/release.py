@@ -1,4 +1,4 @@
-"""Compares this checkout's cluster with that of another commit. Both run at once and sign alternately.
+"""Compares this checkout's cluster with that of another commit. Both run at once and work alternately.
 
 `ASSENT_BENCH_AGAINST` names the commit (default: HEAD), which gets its own cached environment.
 """
@@ -9,7 +9,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[1]
 PAIRS, TURNS = 6, 8
 """Several pairs of clusters are needed, because two clusters of the same code can differ by a steady 8 %."""
 
-ROWS = (
+SIGNING = (
     ("1 input: CPU of all processes, ms", "sign 1 1 30", "cpu_ms"),
     ("1 input: p50, ms", "sign 1 1 30", "p50_ms"),
     ("16 in flight: signed/s", "sign 1 16 64", "rate"),
@@ -29,7 +29,14 @@ ROWS = (
     ("assent wallets at a client: CPU, ms", "wallets", "client_ms"),
     ("assent wallets at a node: CPU, ms", "wallets", "node_ms"),
 )
-"""Each row's label, the `bench/rival.py` command that measures it, and its key in the reply."""
+PAYING = (
+    ("a lone withdrawal over HTTP: CPU of the service, ms", "withdraw 5 1", "service"),
+    ("16 callers: CPU of the service for each, ms", "withdraw 20 16", "service"),
+    ("assent pay beside the service: CPU of both, ms", "pay", "cpu_ms"),
+    ("assent pay without a service: CPU, ms", "pay-alone", "cpu_ms"),
+)
+ROWS = {"signing": SIGNING, "paying": PAYING}
+"""By kind of cluster: each row's label, the `bench/rival.py` command that measures it, and its key in the reply."""
 
 
 def checked_out(commit: str) -> Path:
@@ -48,9 +55,9 @@ def checked_out(commit: str) -> Path:
     return tree
 
 
-def begun(tree: Path) -> subprocess.Popen[str]:
-    command = [tree / ".venv/bin/python", "-P", ROOT / "bench/rival.py"]
-    env = {**os.environ, "PYTHONPATH": str(tree), "PYTHONDONTWRITEBYTECODE": ""}
+def begun(tree: Path, kind: str) -> subprocess.Popen[str]:
+    command = [tree / ".venv/bin/python", "-P", ROOT / "bench/rival.py", kind]
+    env = {**os.environ, "PYTHONPATH": f"{tree}:{tree}/tests", "PYTHONDONTWRITEBYTECODE": ""}
     return subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 
@@ -59,12 +66,12 @@ def turn(rival: subprocess.Popen[str], load: str) -> dict[str, float]:
     return json.loads(rival.stdout.readline())
 
 
-def one_pair(trees: tuple[Path, Path]) -> dict[str, list[list[dict[str, float]]]]:
+def one_pair(trees: tuple[Path, Path], kind: str) -> dict[str, list[list[dict[str, float]]]]:
     """Return each load's per-turn measurements for a new pair of clusters, after two warm-up turns."""
     results = {}
     with ExitStack() as stack:
-        rivals = [stack.enter_context(begun(tree)) for tree in trees]
-        for load in dict.fromkeys(load for _, load, _ in ROWS):
+        rivals = [stack.enter_context(begun(tree, kind)) for tree in trees]
+        for load in dict.fromkeys(load for _, load, _ in ROWS[kind]):
             print(f"  {load}", file=sys.stderr, flush=True)
             results[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
     if any(rival.returncode for rival in rivals):
@@ -72,17 +79,20 @@ def one_pair(trees: tuple[Path, Path]) -> dict[str, list[list[dict[str, float]]]
     return results
 
 
-def tables() -> Iterator[Table]:
-    """Yield the comparison table, with one row per measurement."""
-    commit = os.environ.get("ASSENT_BENCH_AGAINST", "HEAD")
-    trees = (checked_out(commit), ROOT)
-    pairs = [one_pair(trees) for _ in range(PAIRS)]
-    rows = []
-    for name, load, key in ROWS:
+def compared(trees: tuple[Path, Path], kind: str) -> Iterator[tuple[str | float, ...]]:
+    pairs = [one_pair(trees, kind) for _ in range(PAIRS)]
+    for name, load, key in ROWS[kind]:
         turns = [(then[key], today[key]) for results in pairs for then, today in results[load]]
         each = [median(today[key] / then[key] for then, today in results[load]) for results in pairs]
         ratio = median(new / old for old, new in turns)
-        rows.append((name, *map(median, zip(*turns, strict=True)), ratio, min(each), max(each)))
+        yield name, *map(median, zip(*turns, strict=True)), ratio, min(each), max(each)
+
+
+def tables(kinds: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
+    """Yield the comparison table, with one row per measurement."""
+    commit = os.environ.get("ASSENT_BENCH_AGAINST", "HEAD")
+    trees = (checked_out(commit), ROOT)
+    rows = [row for kind in kinds for row in compared(trees, kind)]
     yield Table(
         name="release",
         title=f"A whole 2-of-3 cluster against {commit} (medians of {PAIRS} pairs of clusters, {TURNS} turns each)",

@@ -1,18 +1,27 @@
 """One side of `bench/release.py`: runs a live cluster with this checkout's code, and one measurement per line.
 
-The stdin line `sign INPUTS IN_FLIGHT COUNT` requests signatures, and `wallets` runs `assent wallets`.
+With the argument `signing`, the line `sign INPUTS IN_FLIGHT COUNT` requests signatures, and `wallets` is timed.
+With `paying`, the lines are `withdraw COUNT CALLERS`, `pay` and, last, `pay-alone`, which stops the wallet service.
 """
 
 import json
-import resource
 import shutil
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from statistics import median
 
-from bench.living import CLIENT, living
+from bench.living import CLIENT, FRIEND, living
+from bench.service import Exchange
+from bench.service import cpu_ms as process_cpu_ms
+from bench.speed import BenchCluster, children_cpu_ms
+from bench.withdrawals import beside_peer
+
+Loads = dict[str, Callable[..., dict[str, float]]]
 
 NEW_CLIENT = "new-client"
 """A copy of the client's data directory from before its first payment. This process locks the original."""
@@ -40,10 +49,7 @@ def sign(asker, inputs: int, in_flight: int, count: int) -> dict[str, float]:
 
 
 def wallets_ms(cluster, name: str) -> float:
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    cluster.run(name, "wallets").need()
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime) * 1000
+    return children_cpu_ms(lambda: cluster.run(name, "wallets").need())
 
 
 def wallets(asker) -> dict[str, float]:
@@ -51,13 +57,51 @@ def wallets(asker) -> dict[str, float]:
     return {"client_ms": wallets_ms(cluster, NEW_CLIENT), "node_ms": wallets_ms(cluster, cluster.nodes[0])}
 
 
-def main() -> None:
-    with tempfile.TemporaryDirectory() as folder, living(Path(folder) / "cluster") as asker:
+def withdraw(program: Exchange, count: int, callers: int) -> dict[str, float]:
+    return program.measure(count, callers=callers).cpu_ms
+
+
+def pay_ms(cluster: BenchCluster, program: Exchange) -> float:
+    words = "pay", FRIEND, f"{100_000 + next(program.numbers)}sat", "--fee", "2sat/vB", "--wait", "0s"
+    return children_cpu_ms(lambda: cluster.run(CLIENT, *words, passphrase=True).need())
+
+
+def pay(cluster: BenchCluster, program: Exchange) -> dict[str, float]:
+    [pid] = program.pids["service"]
+    before_ms = process_cpu_ms(pid)
+    command_ms = pay_ms(cluster, program)
+    time.sleep(SETTLE_S)
+    return {"cpu_ms": command_ms + process_cpu_ms(pid) - before_ms}
+
+
+def pay_alone(cluster: BenchCluster, program: Exchange) -> dict[str, float]:
+    cluster.run(CLIENT, "stop")
+    return {"cpu_ms": pay_ms(cluster, program)}
+
+
+@contextmanager
+def signing(root: Path) -> Iterator[Loads]:
+    with living(root) as asker:
         shutil.copytree(asker.cluster.datadir(CLIENT), asker.cluster.datadir(NEW_CLIENT))
+        yield {"sign": partial(sign, asker), "wallets": partial(wallets, asker)}
+
+
+@contextmanager
+def paying(root: Path) -> Iterator[Loads]:
+    with BenchCluster(root) as cluster, beside_peer(cluster, coins=500) as (program, _):
+        yield {
+            "withdraw": partial(withdraw, program),
+            "pay": partial(pay, cluster, program),
+            "pay-alone": partial(pay_alone, cluster, program),
+        }
+
+
+def main() -> None:
+    start = {"signing": signing, "paying": paying}[sys.argv[1]]
+    with tempfile.TemporaryDirectory() as folder, start(Path(folder) / "cluster") as loads:
         for line in sys.stdin:
             what, *numbers = line.split()
-            figures = {"sign": sign, "wallets": wallets}[what](asker, *map(int, numbers))
-            print(json.dumps(figures), flush=True)
+            print(json.dumps(loads[what](*map(int, numbers))), flush=True)
 
 
 if __name__ == "__main__":
