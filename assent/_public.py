@@ -4,19 +4,6 @@ from assent._client.addresses.addresses import NewAddress
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus
 from assent._client.channels.payments.choosing import Via
-from assent._client.channels.results import (
-    Channel,
-    ChannelCondition,
-    ChannelEnding,
-    ChannelForward,
-    ChannelHtlc,
-    ChannelMember,
-    ChannelPhase,
-    ChannelWallet,
-    HintHop,
-    RouteHint,
-)
-from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode
 from assent._client.events import BackendLost, Broadcast
 from assent._client.payment_state.event_log import (
     EventApproval,
@@ -82,6 +69,20 @@ from cluster.protocol.records.payment_terms import (
     Role,
     Status,
     StopReason,
+)
+from cluster.protocol.requests.channel_results import (
+    Channel,
+    ChannelCondition,
+    ChannelEnding,
+    ChannelForward,
+    ChannelHtlc,
+    ChannelMember,
+    ChannelPhase,
+    ChannelWallet,
+    ChannelWarning,
+    ChannelWarningCode,
+    HintHop,
+    RouteHint,
 )
 from cluster.protocol.requests.payment_results import (
     AttemptInfo,

@@ -21,7 +21,6 @@ from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
 from assent._client.channels.payments.choosing import Via, paying_wallet
 from assent._client.channels.payments.orders import channel_order
 from assent._client.channels.payments.paying import pay_by_channel
-from assent._client.channels.results import Channel, ChannelWallet, RouteHint
 from assent._client.client_device import reject_node
 from assent._client.datadir.held_programs import check_not_held
 from assent._client.datadir.records import wallet_of, wallets_of_client
@@ -66,6 +65,7 @@ from cluster.protocol.inputs.destinations import check_has_amount
 from cluster.protocol.inputs.sources import names_source, read_source
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.channel_results import Channel, ChannelWallet, RouteHint
 from cluster.protocol.requests.wallet_results import Balance, HistoryEntry, Utxo
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 

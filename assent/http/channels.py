@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
-from assent._client.channels.results import ChannelWallet
 from assent.http.sharing import Shared
 from assent.http.threads import WorkThread
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.requests.channel_results import ChannelWallet
 
 __all__ = ["ChannelReader"]
 

@@ -16,7 +16,7 @@ from assent._client.channels.invoices.invoices import (
     find_invoice,
     list_invoices,
 )
-from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
+from assent._client.channels.overview import stored_channel_wallets
 from assent._client.channels.payments.choosing import Via, channel_wallets, paying_wallet, quote
 from assent._client.channels.payments.intake import CHANNEL_INTAKE, invoice_of
 from assent._client.channels.payments.orders import channel_order
@@ -164,16 +164,12 @@ class DeviceLightning:
         return find_invoice(wallet, invoice.payment_hash)
 
     def _overview(self, holder: str, most_bytes: int) -> payloads.LightningWalletShown:
-        sendable_msat = receivable_msat = None
-        with suppress(ClusterError):  # the list of channels says why
-            fetched = fetch_channel_wallet(self.datadir, self.keys, holder)
-            sendable_msat, receivable_msat = fetched.sendable_msat, fetched.receivable_msat
         with self._opened(holder) as (_, wallet):
             newest = page_of_payments(wallet, payloads.MAX_RECENT).payments
             invoices = tuple(map(_invoice_shown, list_invoices(wallet, payloads.MAX_RECENT)))
         by_channel = [info for info in newest if info.channel is not None]
         payments = fitting(by_channel, self.device, most_bytes - len(encode(invoices)))
-        return payloads.LightningWalletShown(holder, sendable_msat, receivable_msat, payments, invoices)
+        return payloads.LightningWalletShown(holder, payments, invoices)
 
     def _quote_source(
         self, name: str, wish: payloads.QuoteSource

@@ -13,7 +13,7 @@ from cluster.protocol.records.payment_terms import PaymentCondition, Status
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
 from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
-from cluster.protocol.requests.channel_payloads import GetAbilities
+from cluster.protocol.requests.channel_payloads import GetChannels
 from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
 from cluster.protocol.requests.list_payloads import ListWish
 from cluster.protocol.requests.payment_results import PaymentInfo, PaymentResult
@@ -21,7 +21,7 @@ from cluster.protocol.requests.phone_requests import Result, Wish
 
 __all__ = ["held_answer"]
 
-_NeverWaiting = payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetAbilities
+_NeverWaiting = payloads.GetPrice | payloads.QuoteFees | ListWish | GetNodeAlarms | GetChannels
 """The requests whose answers acknowledge nothing. Any other waits, also one that is added later."""
 
 _CANCELLATION_OBSTACLES = frozenset(

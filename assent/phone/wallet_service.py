@@ -17,7 +17,7 @@ from assent.events import Progress
 from assent.phone import reports
 from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
-from assent.phone.channels import abilities_shown
+from assent.phone.channels import channels_shown
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.lightning import DeviceLightning, Fetched
 from assent.phone.lists import listed
@@ -32,7 +32,7 @@ from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.books_payloads import GetBooks
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelsShown, GetAbilities
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import (
     CancelInvoice,
     GetLightning,
@@ -127,9 +127,9 @@ class PhoneWalletService:
             return reports.price(self.datadir)
         if isinstance(wish, GetNodeAlarms):
             return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
-        if isinstance(wish, GetAbilities):
+        if isinstance(wish, GetChannels):
             may_look = self._may_look(sender)
-            return abilities_shown(self.datadir, self.keys) if may_look else AbilitiesShown(ChannelsShown(()))
+            return channels_shown(self.datadir, self.keys) if may_look else ChannelsShown(())
         if isinstance(wish, InvoiceWishes):
             return self._lightning(sender, request.wallet_id, wish)
         return self._use_wallet(sender, request.wallet_id, wish)

@@ -16,7 +16,7 @@ from assent._client.retrying import ServiceTrouble
 from assent._client.settings.device_access import record_gateway_access
 from assent._client.store_gate import StoreGate
 from assent.events import Progress
-from assent.phone.channels import abilities_shown
+from assent.phone.channels import channels_shown
 from assent.phone.instructions import is_cancellation
 from assent.phone.lightning import InvoiceQuestion, answer_dashboard
 from assent.phone.reports import failed
@@ -88,8 +88,8 @@ class DeviceRequests:
             from assent._client.channels.showing import answer_listing  # imported late: it loads channel code
 
             return self._queue(lambda: answer_listing(self._datadir, self._keys, str(request.get("wallet"))))
-        if request.get("do") == "abilities":
-            return self._queue(lambda: encode(abilities_shown(self._datadir, self._keys)))
+        if request.get("do") == "channel-wallets":
+            return self._queue(lambda: encode(channels_shown(self._datadir, self._keys)))
         if request.get("do") == "invoices":
             wallet, wish = str(request.get("wallet")), str(request.get("wish"))
             task = partial(answer_dashboard, self._datadir, self._keys, wallet, wish)

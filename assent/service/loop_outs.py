@@ -15,7 +15,6 @@ from assent._client.channels.loop_out.findings import AUTO_KEY, FAILING
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, list_loop_outs
 from assent._client.channels.loop_out.starting import LoopWish, start_loop_out
 from assent._client.channels.overview import channel_wallet_ids, fetch_channel_wallet
-from assent._client.channels.results import Channel, ChannelPhase
 from assent._client.datadir.records import wallets_of_client
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.order import Order
@@ -30,6 +29,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase
 
 __all__ = ["is_short", "keep_receivable", "may_follow", "start_if_due"]
 

@@ -29,7 +29,7 @@ from cluster.features.phone.device.payment_facts import (
 )
 from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.received import checked_coin
@@ -114,7 +114,7 @@ class Holdings:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them, naming any known wallet."""
         if fresh:
             now_ms = time.time_ns() // 1_000_000
-            self._channels.note(ask(self.service, name, GetAbilities(), AbilitiesShown), now_ms)
+            self._channels.note(ask(self.service, name, GetChannels(), ChannelsShown), now_ms)
         return self._channels.facts()
 
     def alarms(self) -> Facts:

@@ -45,7 +45,7 @@ from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.books_payloads import GetBooks
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted, SourceQuoted
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.payment_results import PayeeTexts
@@ -157,8 +157,8 @@ class OwnService:
         return result
 
     def _call(self, name: str, wish: Wish, owner: Owner | None) -> tuple[bytes, Result]:
-        if isinstance(wish, GetAbilities):
-            return self._abilities()
+        if isinstance(wish, GetChannels):
+            return self._channels()
         if isinstance(wish, InvoiceWishes):
             return self._lightning(name, wish, owner)
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
@@ -166,17 +166,17 @@ class OwnService:
         with self._opened(name, progress) as (party, wallet):
             return party.part.identity, self._answer(party, wallet, wish, owner)
 
-    def _abilities(self) -> tuple[bytes, AbilitiesShown]:
+    def _channels(self) -> tuple[bytes, ChannelsShown]:
         """Have the running wallet service ask the hosts, which answer only a client with its keys."""
         with opened(self.datadir, "client") as party:
             identity, names = party.part.identity, channel_wallet_ids(wallets_of_client(party))
             if party.is_viewer or not names:
                 return identity, unanswered(names, viewer_has_no_channels().code)
         try:
-            answer = control_call(self.datadir.control_socket, {"do": "abilities"})["answer"]
+            answer = control_call(self.datadir.control_socket, {"do": "channel-wallets"})["answer"]
         except ClusterError as error:
             return identity, unanswered(names, error.code)
-        return identity, decode(bytes.fromhex(str(answer)), AbilitiesShown)
+        return identity, decode(bytes.fromhex(str(answer)), ChannelsShown)
 
     def _lightning(self, name: str, wish: InvoiceWishes, owner: Owner | None) -> tuple[bytes, Result]:
         """Store a payment with the owner's keys, and leave all else to the running wallet service."""

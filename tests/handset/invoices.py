@@ -41,9 +41,7 @@ class FirstDevice:
             raise self.error
         if isinstance(wish, payloads.CancelInvoice):
             self.invoice = replace(self.invoice, status="cancelled")
-        wallet = payloads.LightningWalletShown(
-            "channels", 780_000_500, 190_000_000, (self.payment,), (self.invoice,)
-        )
+        wallet = payloads.LightningWalletShown("channels", (self.payment,), (self.invoice,))
         quote = payloads.InvoiceQuoted("channels", bytes(16), 1_002, 21_000)
         answers = (
             payloads.LightningShown((wallet,)),

@@ -24,14 +24,14 @@ from worlds.shown_channels import ScriptedHost, add_channel_wallet
 import assent
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.phone.channels import abilities_shown
+from assent.phone.channels import MAX_CHANNELS_SHOWN, channels_shown
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.ability import Condition
 from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
+from cluster.protocol.requests.channel_payloads import ChannelsShown
 from cluster.protocol.wallets.channel_wallet import TRUSTED
 from lightning.gossip.graph import Graph
 from lightning.views import Ending
@@ -117,10 +117,11 @@ def test_a_token_sees_the_channels_of_its_own_wallets_only(home, pocket, host):
 def test_a_host_cannot_crowd_a_certified_channel_out_of_a_phones_list(home, pocket, host):
     invented = tuple(replace(host.hosted, channel=bytes([n]) * 32) for n in range(MAX_SHOWN))
     host.status = replace(host.status, channels=invented, tip=2**32 - 1)
-    shown = abilities_shown(pocket.datadir, home.world.keys["client"]).listed
-    [wallet] = decode(encode(shown), ChannelsShown).wallets
+    shown = channels_shown(pocket.datadir, home.world.keys["client"])
+    [entry] = decode(encode(shown), ChannelsShown).wallets
+    wallet = entry.listed
     assert [channel.id for channel in wallet.channels if channel.is_certified] == [host.id]
-    assert (len(wallet.channels), wallet.left_out) == (MAX_CHANNELS_SHOWN, MAX_SHOWN + 1 - MAX_CHANNELS_SHOWN)
+    assert (len(wallet.channels), entry.left_out) == (MAX_CHANNELS_SHOWN, MAX_SHOWN + 1 - MAX_CHANNELS_SHOWN)
 
 
 @contextmanager
@@ -172,14 +173,14 @@ def test_the_dashboard_opens_the_savings_and_gets_the_channels_from_the_running_
 
     def fetched():
         [wallet] = page("channels", wallet="vault", fresh=True)["wallets"]
-        return wallet["fault"], [channel["id"] for channel in wallet["channels"]]
+        return wallet["fault"], [channel["id"] for channel in (wallet["listed"] or {}).get("channels", ())]
 
     assert page("condition")["wallets"] == ["vault", "channels"]
     assert page("channels", wallet="vault") == {"wallets": []}
     assert fetched() == ("not-running", [])
     with control_socket_of(pocket):
         assert fetched() == (None, [host.id])
-        assert page("channels", wallet="vault")["wallets"][0]["abilities"]["total"]["warnings"]
+        assert page("channels", wallet="vault")["wallets"][0]["listed"]["warnings"]
     assert fetched() == ("not-running", [host.id])
 
 
@@ -193,23 +194,23 @@ def test_a_phone_that_is_no_member_sees_the_channels(tmp_path, monkeypatch, caps
     assert home.channel_wallet.charter.participant(app.world.seats[seat].identity.public) is None
     assert app.act("channels", fresh=False) == {"wallets": []}
     [wallet] = app.act("channels", fresh=True)["wallets"]
-    assert [(one["id"], one["phase"], one["ours_sats"]) for one in wallet["channels"]] == [
+    assert [(one["id"], one["phase"], one["ours_sats"]) for one in wallet["listed"]["channels"]] == [
         (host.id, "open", 200_000)
     ]
-    [can] = wallet["abilities"]["channels"]
-    assert can["condition"] != "ready" and can["warnings"] and can["sendable_sats"] == 0
+    [can] = wallet["listed"]["channels"]
+    assert can["condition"] != "ready" and can["warnings"] and can["sendable_msat"] == 0
     host.status = None
-    faulty = {**wallet, "fault": "channel-host-unreachable", "abilities": None}
+    faulty = {**wallet, "fault": "channel-host-unreachable"}
     assert app.act("channels", fresh=True)["wallets"] == [faulty]
 
 
 WITHOUT = """
 import sys, pathlib, assent, assent.http.app, assent.service.serving
-from assent.phone.channels import abilities_shown
+from assent.phone.channels import channels_shown
 from assent.ui.dashboard import Dashboard
 from cluster.io.storage.datadir import DataDir
 client = DataDir(pathlib.Path("client").resolve(), "regtest")
-assert assent.Wallet.open("client").channels() == abilities_shown(client, None).listed.wallets == ()
+assert assent.Wallet.open("client").channels() == channels_shown(client, None).wallets == ()
 assert Dashboard(client, print).act({"act": "channels", "wallet": "", "fresh": True}) == {"reply": {"wallets": []}}
 optional = ("lightning", "cluster.features.channels.protocol")
 print([name for name in sys.modules if name.startswith(optional)])

@@ -15,7 +15,6 @@ from assent._client.channels.overview import fetch_channel_wallet
 from assent._client.channels.totals import totals_of
 from assent._device.channels import checks
 from assent._device.monitoring.channel_samples import channel_samples
-from assent.phone.channels import wallet_shown
 from assent.service.members import MemberFollower
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.status_replies import CoordinatorStatus
@@ -149,7 +148,7 @@ def test_all_surfaces_agree_on_a_stuck_channel(purse, monkeypatch, event, condit
     assert bool(hints) == (event is gone)
     served = fetch_channel_wallet(purse.datadir, purse.keys, "channels")
     assert served.channels[0].condition == condition
-    assert reason.startswith(wallet_shown(served).channels[0].trouble[:20] or "nothing")
+    assert reason.startswith(served.channels[0].trouble[:20] or "nothing")
 
     finding, on_host = findings(cluster)[code], host_status(cluster)
     assert f"{finding.text}; {finding.do}".endswith(reason) and "seed" not in finding.do

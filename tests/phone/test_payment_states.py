@@ -10,12 +10,12 @@ from handset.viewer import Viewer
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import PeerError, Refused
 from cluster.protocol.records.payment_terms import PaymentCondition, Status
 from cluster.protocol.records.payments import StopReason
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.payment_results import (
     NodeVerdict,
     OutputInfo,
@@ -115,7 +115,7 @@ def test_channels_appear_only_with_a_channel_wallet_and_a_peers_text_stays_text(
     at.opens("home")
     phone.at("home")
     assert "channel" not in phone.text.lower()
-    assert {channel.phase for channel in channels.CHANNELS} > set(ChannelPhase)
+    assert {channel.phase for channel in channels.CHANNELS} == set(ChannelPhase)
     at.worker.acts["channels"] = channels.channels(*channels.CHANNELS)
     at.opens("home")
     phone.reads("1 channel needs attention")

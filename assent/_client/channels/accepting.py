@@ -17,7 +17,6 @@ from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer, parse_address
 from assent._client.channels.reserve import reserve_sats
-from assent._client.channels.results import Channel
 from assent._client.keeping import keep
 from assent._client.session import ClientSession
 from cluster.errors import Refused, UsageError, one_line
@@ -25,6 +24,7 @@ from cluster.features.channels.protocol.accepting import AcceptChannels, OfferRu
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status
 from cluster.io.transport import listening_at
+from cluster.protocol.requests.channel_results import Channel
 from policy.profile.wording import sats
 
 __all__ = ["Accepting", "Invitation", "accept_channels", "parse_invitation", "peer_command", "stop_accepting"]

@@ -7,10 +7,10 @@ import time
 from assent._client.channels.following import Follower, is_starting, poll_pause_s
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.offers import offers_of
-from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent.events import Event, Progress
 from cluster.errors import Refused, Waiting
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
 
 __all__ = ["await_channel"]
 

@@ -8,7 +8,6 @@ from contextlib import suppress
 from assent._client.channels.events import ChannelCancelled
 from assent._client.channels.funding import funding_of, withdraw
 from assent._client.channels.host_link import HostLink, host_link
-from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.overdue import is_overdue
 from assent._client.payment_state.upkeep import refresh
 from assent._client.session import ClientSession
@@ -16,6 +15,7 @@ from assent._client.signing.closing import close_requests
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.requests import CancelChannel, Request, Status
+from cluster.protocol.requests.channel_results import ChannelPhase
 
 __all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up", "tidying"]
 

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 from assent._client.channels.following import Follower
 from assent._client.channels.host_link import refusal_error
-from assent._client.channels.results import Channel, ChannelPhase, short_id
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.features.channels.protocol.closes import CLOSE_VSIZE, NOT_RELAYED, WAITS, CloseProgress
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED, Status
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
 from lightning.revocation import STATE_OLD
 
 __all__ = ["NOT_CLOSED", "CloseWatch", "close_progress", "is_ending"]

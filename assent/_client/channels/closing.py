@@ -20,7 +20,6 @@ from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.host_search import known_host
 from assent._client.channels.kept import keep_ledger
 from assent._client.channels.listing import find_channel
-from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.payments.driving.attending import collect_signatures
 from assent._client.payments.fees import Fee, choose_rate
 from assent._client.session import ClientSession
@@ -35,6 +34,7 @@ from cluster.features.channels.protocol.requests import (
     Request,
     Status,
 )
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
 from cluster.protocol.roster.roster import CoordinatorEntry
 from lightning.log.mutual import is_quiet
 from lightning.log.queries import is_at_rest

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent.events import Event, Level
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, FORCE_RISK
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
 from policy.profile.wording import sats
 
 __all__ = [

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from assent._client.channels.events import ChannelProgressed
 from assent._client.channels.host_link import HostLink
-from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
 from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import Channel, ChannelCondition, ChannelPhase, short_id
 
 __all__ = ["LEAST_STEP_S", "Follower", "is_starting", "poll_pause_s", "step_s"]
 

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from assent._client.channels.fetching import StatusReader
 from assent._client.channels.host_search import HostSearch, host_of, note_appointment
 from assent._client.channels.listing import ChannelList, channel_list, invalid_account, knows_members
-from assent._client.channels.results import Channel
 from assent._client.datadir.records import wallet_of
 from assent._client.datadir.wallets import require_complete
 from assent._client.session import ClientSession
@@ -25,6 +24,7 @@ from cluster.features.channels.protocol.requests import BookPiece, PieceTaken, Q
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.requests.channel_results import Channel
 from cluster.protocol.roster.roster import CoordinatorEntry, Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.origin import as_in

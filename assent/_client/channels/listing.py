@@ -14,7 +14,13 @@ from msgspec.structs import replace
 
 from assent._client.channels.dealing.sizes import payments_in
 from assent._client.channels.offers import Offers, offers_of
-from assent._client.channels.results import (
+from assent._client.channels.totals import totals_of, warnings_of
+from cluster.errors import Misbehaviour, UsageError, one_line
+from cluster.features.channels.protocol.abilities import ENDING, NO_COINS_TAG, abilities_of
+from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.protocol.requests.channel_results import (
     Channel,
     ChannelCondition,
     ChannelEnding,
@@ -22,14 +28,8 @@ from assent._client.channels.results import (
     ChannelHtlc,
     ChannelMember,
     ChannelPhase,
+    ChannelWarning,
 )
-from assent._client.channels.totals import totals_of, warnings_of
-from assent._client.channels.warnings import ChannelWarning
-from cluster.errors import Misbehaviour, UsageError, one_line
-from cluster.features.channels.protocol.abilities import ENDING, NO_COINS_TAG, abilities_of
-from cluster.features.channels.protocol.ability import Ability, Condition, Limit
-from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.book import BookHeader

@@ -17,7 +17,6 @@ from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link
 from assent._client.channels.kept import keep_ledger
 from assent._client.channels.opening_errors import opening_error
 from assent._client.channels.preparing import Opening, Preparation
-from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
@@ -36,6 +35,7 @@ from cluster.features.channels.protocol.requests import (
     Status,
 )
 from cluster.protocol.records.payments import AttemptRecord
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
 from lightning.bolt3.scripts import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.keys import basepoints

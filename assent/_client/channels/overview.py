@@ -9,7 +9,6 @@ from collections.abc import Iterable
 
 from msgspec import convert, to_builtins
 
-from assent._client.channels.results import Channel, ChannelWallet
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
@@ -17,6 +16,7 @@ from cluster.errors import UsageError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.requests.channel_results import Channel, ChannelWallet
 from cluster.protocol.wallets.channel_wallet import TRUSTED, is_channel_wallet
 
 __all__ = [

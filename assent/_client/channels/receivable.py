@@ -9,15 +9,11 @@ from typing import TYPE_CHECKING
 
 from assent._client.addresses.lanes import stored_history
 from assent._client.channels.stored_capacity import read_totals
-from assent._client.channels.warnings import (
-    ChannelWarning,
-    ChannelWarningCode,
-    below_minimum,
-    too_little_capacity,
-)
+from assent._client.channels.warnings import below_minimum, too_little_capacity
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused
 from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
 
 if TYPE_CHECKING:
     from cluster.features.channels.protocol.receivable import Shortfall

@@ -18,7 +18,6 @@ from assent._client.channels.listing import ChannelList
 from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.results import catch_up
-from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.successors.plans import with_renewals
 from assent._client.channels.totals import totals_of
@@ -36,6 +35,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
 
 __all__ = ["answer_listing", "list_channels", "list_through_service"]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct, msgpack
 
-from assent._client.channels.warnings import ChannelWarning
 from assent._client.payment_state.ledger import Ledger
+from cluster.protocol.requests.channel_results import ChannelWarning
 
 __all__ = ["Capacity", "Totals", "read_capacity", "read_totals", "store_capacity"]
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from assent._client.channels.stored_capacity import Totals
-from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode, too_few_coins
+from assent._client.channels.warnings import too_few_coins
 from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.ability import Ability, Condition, Limit
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
 
 __all__ = ["totals_of", "warnings_of"]
 

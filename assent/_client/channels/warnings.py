@@ -2,50 +2,10 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
-
-from msgspec import Struct
-
+from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
 from policy.profile.wording import sats
 
-__all__ = [
-    "ChannelWarning",
-    "ChannelWarningCode",
-    "below_minimum",
-    "exact_amount",
-    "too_few_coins",
-    "too_little_capacity",
-]
-
-
-class ChannelWarningCode(StrEnum):
-    """What keeps channels from sending or receiving. The values appear in output that scripts parse."""
-
-    TOO_LITTLE_CAPACITY = "too-little-capacity"
-    TOO_FEW_COINS = "too-few-coins"
-    PEER_AWAY = "peer-away"
-    MEMBERS_ASLEEP = "members-asleep"
-    BOOK_LOW = "book-low"
-    THEFT = "theft"
-    NOT_RESUMED = "not-resumed"
-    HALTED = "halted"
-    OPENING = "opening"
-    CLOSING = "closing"
-    REORGANISED = "reorganised"
-    BELOW_MINIMUM = "below-minimum"
-    NO_HINT = "no-hint"
-    DISABLED = "disabled"
-    BUSY = "busy"
-    FROZEN = "frozen"
-    DISK_LOW = "disk-low"
-    HIGH_FEE = "high-fee"
-
-
-class ChannelWarning(Struct, frozen=True):
-    """One such reason, by the host's unverified account. `message` says what is missing, and what to do."""
-
-    code: ChannelWarningCode
-    message: str
+__all__ = ["below_minimum", "exact_amount", "too_few_coins", "too_little_capacity"]
 
 
 def too_few_coins(receivable_msat: int, missing_sats: int) -> ChannelWarning:

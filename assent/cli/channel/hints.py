@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import click
 from msgspec import json
 
-from assent._client.channels.results import RouteHint, short_id
 from assent._client.channels.route_hints import parse_hint, route_hint, use_route_hint
 from assent._client.coordinator import require_coordinator
 from assent.cli.call import Call, common, passphrase_options
@@ -15,6 +14,7 @@ from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet
 from assent.cli.client import as_client
 from assent.events import Level
 from cluster.errors import UsageError
+from cluster.protocol.requests.channel_results import RouteHint, short_id
 
 __all__ = ["hint", "use_hint"]
 

@@ -8,7 +8,6 @@ import click
 
 from assent._client.channels.opening import open_channel
 from assent._client.channels.peers import parse_peer
-from assent._client.channels.results import ChannelPhase
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.funding import FundingOptions, funding, funding_options
 from assent.cli.channel.options import (
@@ -18,6 +17,7 @@ from assent.cli.channel.options import (
 from assent.cli.channel.views import print_channel
 from assent.cli.money.paying import unpaid_on_usage_error
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.requests.channel_results import ChannelPhase
 
 __all__ = ["open_command"]
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import click
 
 from assent._client.channels.renewal.renewing import Renewal, Renewed, cancel_renewal, renew_channel
-from assent._client.channels.results import ChannelPhase, short_id
 from assent._client.payments.commands.command import PaymentCommand
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.funding import FundingOptions, funding, funding_options
@@ -13,6 +12,7 @@ from assent.cli.channel.options import LIMITS, backup_advice, id_argument
 from assent.cli.money.paying import unpaid_on_usage_error
 from cluster.errors import UsageError, Waiting
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.requests.channel_results import ChannelPhase, short_id
 from policy.profile.wording import sats
 
 __all__ = ["renew"]

@@ -6,9 +6,16 @@ from collections.abc import Iterator
 
 from assent._client.channels.events import blocks_words
 from assent._client.channels.listing import ChannelList
-from assent._client.channels.results import Channel, ChannelCondition, ChannelEnding, ChannelPhase, short_id
-from assent._client.channels.warnings import ChannelWarningCode, exact_amount
+from assent._client.channels.warnings import exact_amount
 from assent.cli.output import Output
+from cluster.protocol.requests.channel_results import (
+    Channel,
+    ChannelCondition,
+    ChannelEnding,
+    ChannelPhase,
+    ChannelWarningCode,
+    short_id,
+)
 from policy.profile.wording import sats, utc_date
 
 __all__ = ["channel_lines", "print_channel", "print_list"]

@@ -21,7 +21,7 @@ MAX_RECENT = 10
 
 
 class GetLightning(Payload, frozen=True, tag="get-lightning"):
-    """A request for what each channel wallet can send and receive, and for its newest payments and invoices."""
+    """A request for each channel wallet's newest payments and invoices."""
 
 
 class QuoteInvoice(Payload, frozen=True, tag="quote-invoice"):
@@ -142,11 +142,9 @@ class OwnInvoiceShown(Payload, frozen=True, tag="own-invoice"):
 
 
 class LightningWalletShown(Payload, frozen=True):
-    """A channel wallet. Both amounts are None if its host does not answer. The lists are newest first."""
+    """A channel wallet's last payments and invoices, newest first."""
 
     holder: ShortText
-    sendable_msat: Msat | None
-    receivable_msat: Msat | None
     payments: Annotated[tuple[PaymentInfo, ...], Meta(max_length=MAX_RECENT)]
     invoices: Annotated[tuple[OwnInvoiceShown, ...], Meta(max_length=MAX_RECENT)]
 

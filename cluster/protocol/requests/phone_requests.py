@@ -14,7 +14,7 @@ from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import (
     GetChannelPayment,
     GetInvoice,
@@ -64,7 +64,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 
 
 _Reading = (
-    GetBooks | GetPrice | GetAbilities | GetOverview | GetPayments | GetStanding
+    GetBooks | GetPrice | GetChannels | GetOverview | GetPayments | GetStanding
     | ListWish | GetNodeAlarms | GetLightning | GetChannelPayment | GetInvoice
 )  # fmt: skip
 _Harmless = (
@@ -97,7 +97,7 @@ class PhoneRequest(Payload, frozen=True):
 
 
 Result = (
-    BooksPart | FeeQuotes | PriceShown | AbilitiesShown | ListResult | NodeAlarms
+    BooksPart | FeeQuotes | PriceShown | ChannelsShown | ListResult | NodeAlarms
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
 )  # fmt: skip
 

@@ -1,9 +1,9 @@
 // Lightning channels: a summary for the home view, and the view with each channel. Nothing here changes a channel.
-import { hideable, isHidden, money } from "../amounts.mjs";
+import { hideable, hideableMsat, isHidden, money } from "../amounts.mjs";
 import { address, banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { has, rich, t } from "../text.mjs";
 import { ago, firstDevice, grouped, length, names, quoted, short, visible } from "../words.mjs";
-import { capacityRows, lightningActivity, lightningButtons, lightningWallets } from "./lightning.mjs";
+import { lightningActivity, lightningButtons, lightningWallets } from "./lightning.mjs";
 import { claim } from "./spend.mjs";
 
 const FUNDED_DEPTH = 6, BLOCK_MS = 600_000;
@@ -12,6 +12,9 @@ const FUNDED_DEPTH = 6, BLOCK_MS = 600_000;
 const WITHOUT_CHANNELS_MS = 300_000;
 
 const TONES = { open: "good", closed: "off", failed: "off" };
+
+// A wallet whose host has never answered.
+const UNLISTED = { threshold: 0, must_stay_on: 0, members: [], channels: [] };
 
 let isKnown = false;
 
@@ -24,7 +27,7 @@ export async function channelWallets(app, everyMs) {
   isKnown = wallets.length > 0;
   const unreached = app.chores.every(isKnown ? everyMs : WITHOUT_CHANNELS_MS, "channels", () => ask(true));
   const figures = isKnown ? await lightningWallets(app, everyMs) : [];
-  return wallets.map((wallet) => ({ ...wallet, unreached, lightning: figures.find((one) => one.holder === wallet.wallet) }));
+  return wallets.map((wallet) => ({ ...(wallet.listed ?? UNLISTED), ...wallet, unreached, lightning: figures.find((one) => one.holder === wallet.wallet) }));
 }
 
 const hasEnded = ({ phase }) => ["closed", "failed"].includes(phase);
@@ -44,22 +47,28 @@ function quorumTrouble(wallet) {
   return ["warn", awake(wallet) >= threshold && t("channels.too-few.can-close", { needed })];
 }
 
-const abilityRows = (can) => [[t("lightning.sendable"), hideable(can.sendable_sats)], [t("lightning.receivable"), hideable(can.receivable_sats)]];
+// What a wallet or a channel can do now is unknown while its host fails.
+export const ability = (wallet, subject = wallet) => (wallet?.fault === null ? subject : undefined);
+
+const abilityRows = (can) => [
+  [t("lightning.sendable"), can && hideableMsat(can.sendable_msat, Math.floor)],
+  [t("lightning.receivable"), can && hideableMsat(can.receivable_msat, Math.floor)],
+];
 
 // A warning may quote the host or a peer, and may name amounts.
 export const hindrances = (warnings, kind = "warn") => warnings?.length > 0 && notice(kind, isHidden()
   ? el("p", {}, t("channel.reasons.hidden"))
-  : warnings.map((text) => el("p", {}, el("bdi", {}, quoted(text)))));
+  : warnings.map(({ message }) => el("p", {}, el("bdi", {}, quoted(message)))));
 
 // Only certified balances are added up, so that a host cannot invent any.
 function totals(wallet) {
-  const open = wallet.channels.filter((one) => one.is_certified && one.phase === "open"), { abilities } = wallet;
-  const returning = abilities?.closing_sats || sum(wallet.channels, "waiting_sats");
+  const open = wallet.channels.filter((one) => one.is_certified && one.phase === "open"), { funds } = wallet;
+  const returning = funds?.closing_sats || sum(wallet.channels, "waiting_sats");
   return [
     [t("channels.ours"), hideable(sum(open, "ours_sats"))],
-    ...(abilities ? abilityRows(abilities.total) : capacityRows(wallet.lightning)),
-    [t("channels.opening"), abilities?.opening_sats > 0 && hideable(abilities.opening_sats)],
-    [t("channels.in-flight"), abilities?.in_flight_sats > 0 && hideable(abilities.in_flight_sats)],
+    ...abilityRows(ability(wallet)),
+    [t("channels.opening"), funds?.opening_sats > 0 && hideable(funds.opening_sats)],
+    [t("channels.in-flight"), funds?.in_flight_sats > 0 && hideable(funds.in_flight_sats)],
     [t("channels.returning"), returning > 0 && hideable(returning)],
     [t("channels.members"), t("channels.members.count", { awake: awake(wallet), all: wallet.members.length, needed: wallet.must_stay_on })],
   ];
@@ -89,10 +98,7 @@ export function channelsCard(app, wallets) {
     el("small", {}, t("channels.trusted")));
 }
 
-function phaseOf({ phase, confirmations }) {
-  const key = `channel.phase.${phase === "pending" && !confirmations ? "unmined" : phase}`;
-  return t(has(key) ? key : "channel.phase.unknown");
-}
+const phaseOf = ({ phase, confirmations }) => t(`channel.phase.${phase === "pending" && !confirmations ? "unmined" : phase}`);
 
 function comingBack({ waiting_sats: sats, sweep_height: from }, height) {
   const left = height && from - height;
@@ -121,9 +127,8 @@ function more(channel) {
     ]));
 }
 
-// `can` is missing if the host does not answer.
-function channelCard(channel, height, can) {
-  const { ending, trouble } = channel, isLive = !hasEnded(channel) && !channel.closing_txid;
+function channelCard(wallet, channel) {
+  const { ending, trouble } = channel, can = ability(wallet, channel), isLive = !hasEnded(channel) && !channel.closing_txid;
   const isOpen = channel.phase === "open" && channel.is_certified, isStuck = isOpen && can && can.condition !== "ready";
   const stuck = isStuck && t(has(`channel.condition.${can.condition}`) ? `channel.condition.${can.condition}` : "channel.condition.halted");
   return el("li", { class: "card channel" },
@@ -131,14 +136,14 @@ function channelCard(channel, height, can) {
     has(`channel.ending.${ending}`) && el("p", {}, t(`channel.ending.${ending}`)),
     !channel.is_certified && !hasEnded(channel) && el("p", {}, t("channel.uncertified")),
     hindrances(can?.warnings, isStuck || trouble ? "warn" : "info"),
-    trouble && !can?.warnings.some((text) => text.includes(trouble)) && notice("warn", el("p", {}, rich("channel.trouble", { text: el("bdi", {}, quoted(trouble)) }))),
+    trouble && !can?.warnings.some(({ message }) => message.includes(trouble)) && notice("warn", el("p", {}, rich("channel.trouble", { text: el("bdi", {}, quoted(trouble)) }))),
     facts([
       [t("channel.peer"), el("code", {}, peerName(channel.peer))],
       [t("channel.capacity"), hideable(channel.sats)],
       [t("channel.ours"), isLive && channel.ours_sats !== null && hideable(channel.ours_sats)],
-      ...(isOpen && can ? abilityRows(can) : []),
-      [t("channel.least"), isOpen && can?.min_receive_sats > 1 && money(can.min_receive_sats)],
-      [t("channels.returning"), comingBack(channel, height)],
+      ...abilityRows(isOpen && can),
+      [t("channel.least"), isOpen && can?.min_receive_msat > 1000 && money(Math.min(Math.ceil(can.min_receive_msat / 1000), channel.sats))],
+      [t("channels.returning"), comingBack(channel, wallet.height)],
       [t("channel.returned"), channel.returned_sats > 0 && hideable(channel.returned_sats)],
       confirmationRow(channel),
       [t("channel.connection"), isLive && t(channel.is_connected ? "channel.connected" : "channel.disconnected")],
@@ -153,7 +158,7 @@ function walletCard(wallet) {
     faultNotice(wallet),
     kind && notice(kind, el("b", {}, t("channels.too-few")), text && el("p", {}, text)),
     wallet.at_ms > 0 && facts([...totals(wallet), [t("channels.members.asleep"), names(asleep)]]),
-    hindrances(wallet.abilities?.total.warnings),
+    hindrances(ability(wallet)?.warnings),
     wallet.members.map(({ name, trouble }) => trouble && el("p", { class: "claim" }, rich("channels.members.says", { name: visible(name), text: el("bdi", {}, quoted(trouble)) }))),
     wallet.at_ms > 0 && !wallet.channels.length && el("p", { class: "soft" }, t("channels.none")));
 }
@@ -168,7 +173,7 @@ export async function channels(app) {
       wallets.map((wallet) => [
         walletCard(wallet),
         wallet.lightning && [lightningButtons(app, wallet.lightning), lightningActivity(app, wallet.lightning)],
-        wallet.channels.length > 0 && [el("h2", {}, t("channels.each")), el("ul", { class: "channels" }, wallet.channels.map((one, at) => channelCard(one, wallet.height, wallet.abilities?.channels[at])))],
+        wallet.channels.length > 0 && [el("h2", {}, t("channels.each")), el("ul", { class: "channels" }, wallet.channels.map((one) => channelCard(wallet, one)))],
         wallet.left_out > 0 && el("p", { class: "foot" }, t("channels.left-out", { count: wallet.left_out })),
       ]),
       wallets.length > 0 && el("p", { class: "foot" }, t("channels.source")),

@@ -4,9 +4,9 @@ import { address, button, card, details, el, facts, field, folded, notice, qr, t
 import { copy as toClipboard } from "../system.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, grouped, moment, quoted, until, visible, withoutCommands } from "../words.mjs";
-import { channelWallets, hindrances } from "./channels.mjs";
+import { ability, channelWallets, hindrances } from "./channels.mjs";
 import { obstacles } from "./devices.mjs";
-import { feeFacts, lightningWallets, statusOfInvoice } from "./lightning.mjs";
+import { feeFacts, statusOfInvoice } from "./lightning.mjs";
 import { withAnyRate } from "./own-rate.mjs";
 import { numberCard } from "./payment.mjs";
 import { quoteView, typedAmount, unitChoice } from "./send.mjs";
@@ -125,8 +125,7 @@ channelPayment.live = true;
 channelPayment.polls = true;
 
 export async function newInvoice(app, { wallet, holder }) {
-  const most = (await lightningWallets(app, 9_000)).find((one) => one.holder === holder)?.receivable_msat;
-  const warnings = (await channelWallets(app, 9_000)).find((one) => one.wallet === holder)?.abilities?.total.warnings;
+  const can = ability((await channelWallets(app, 9_000)).find((one) => one.wallet === holder));
   const create = async () => {
     const made = await app.phone.act("make-invoice", { wallet, holder, amount: typedAmount(), note: typed("note") });
     known.set(`invoice ${made.hash}`, made);
@@ -137,8 +136,8 @@ export async function newInvoice(app, { wallet, holder }) {
     title: t("new-invoice.title"),
     lead: t("new-invoice.lead"),
     back: app.back,
-    body: [hindrances(warnings), card(
-      field("amount", t("send.amount"), typeof most === "number" ? t("new-invoice.most", { amount: hideableMsat(most, Math.floor) }) : "", { inputmode: "decimal" }, unitChoice()),
+    body: [hindrances(can?.warnings), card(
+      field("amount", t("send.amount"), can ? t("new-invoice.most", { amount: hideableMsat(can.receivable_msat, Math.floor) }) : "", { inputmode: "decimal" }, unitChoice()),
       field("note", t("new-invoice.note"), t("new-invoice.note.hint"), { maxlength: 150, autocapitalize: "sentences" }))],
     acts: [button(t("new-invoice.create"), create)],
   };

@@ -1,4 +1,4 @@
-// What the channel wallets can send and receive, and their last payments and invoices.
+// The channel wallets' last payments and invoices.
 // Acts go by `wallet`, which this device knows, and name the channel wallet as `holder`.
 import { hideableMsat, isHidden } from "../amounts.mjs";
 import { address, button, el, facts, icon } from "../dom.mjs";
@@ -24,11 +24,6 @@ export async function lightningWallets(app, everyMs) {
   app.chores.every(everyMs, "lightning", () => ask(true));
   return wallets.map((one) => ({ ...one, wallet }));
 }
-
-export const capacityRows = (one) => [
-  [t("lightning.sendable"), typeof one?.sendable_msat === "number" && hideableMsat(one.sendable_msat, Math.floor)],
-  [t("lightning.receivable"), typeof one?.receivable_msat === "number" && hideableMsat(one.receivable_msat, Math.floor)],
-];
 
 function feeOf(one, tone) {
   if (one.fee_msat !== null && tone === "out") return hideableMsat(one.fee_msat);

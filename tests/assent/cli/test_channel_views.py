@@ -3,8 +3,8 @@
 
 import pytest
 
-from assent._client.channels.results import Channel, ChannelEnding, ChannelPhase
 from assent.cli.channel.views import _rows, channel_lines
+from cluster.protocol.requests.channel_results import Channel, ChannelEnding, ChannelPhase
 
 
 def channel(phase, **more):

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice, find_invoice
-from assent._client.channels.results import Channel
 from assent._client.syncing.state import SyncedWallet
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import Channel
 from lightning.invoices import read_payable
 from taproot.invoices import NotProven
 

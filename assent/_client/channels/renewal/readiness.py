@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from assent._client.channels.listing import ChannelList
-from assent._client.channels.results import Channel, ChannelCondition, short_id
-from assent._client.channels.warnings import ChannelWarningCode
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import Channel, ChannelCondition, ChannelWarningCode, short_id
 
 __all__ = ["why_not_forwarding", "why_not_ready"]
 

@@ -32,7 +32,6 @@ from assent._client.channels.renewal.events import (
 from assent._client.channels.renewal.open_invoices import in_words, naming, others_until_s
 from assent._client.channels.renewal.readiness import why_not_forwarding, why_not_ready
 from assent._client.channels.renewal.request import Renewal, check_fits
-from assent._client.channels.results import Channel, ChannelCondition, ChannelPhase, short_id
 from assent._client.channels.successors.finding import (
     ENDING,
     Invitations,
@@ -47,6 +46,7 @@ from cluster.features.channels.protocol.abilities import abilities_of, total_rec
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.lost_books import lost_book
 from cluster.io.presence import exists
+from cluster.protocol.requests.channel_results import Channel, ChannelCondition, ChannelPhase, short_id
 from curve import tagged_hash
 from policy.judging import channel_tags
 from policy.profile.wording import sats

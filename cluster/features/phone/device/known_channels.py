@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.features.phone.device.first_device import Facts, fields_of
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, ChannelWalletShown
+from cluster.protocol.requests.channel_payloads import ChannelsShown, ChannelWalletShown
 
 __all__ = ["KnownChannels"]
 
@@ -15,20 +15,15 @@ class KnownChannels:
 
     def __init__(self) -> None:
         self._wallets: dict[str, tuple[int, ChannelWalletShown]] = {}
-        self._abilities: dict[str, Facts] = {}
 
-    def note(self, shown: AbilitiesShown, now_ms: int) -> None:
+    def note(self, shown: ChannelsShown, now_ms: int) -> None:
         """Take the wallet service's answer."""
-        self._wallets = {wallet.wallet: self._newest(wallet, now_ms) for wallet in shown.listed.wallets}
-        self._abilities = {each.wallet: fields_of(each) for each in shown.wallets}
+        self._wallets = {wallet.wallet: self._newest(wallet, now_ms) for wallet in shown.wallets}
 
     def facts(self) -> Facts:
         """Return the wallets for the page. `at_ms` is 0 for one whose host has never answered."""
         return {
-            "wallets": [
-                {**fields_of(wallet), "at_ms": at_ms, "abilities": self._abilities.get(wallet.wallet)}
-                for at_ms, wallet in self._wallets.values()
-            ]
+            "wallets": [{**fields_of(wallet), "at_ms": at_ms} for at_ms, wallet in self._wallets.values()]
         }
 
     def _newest(self, wallet: ChannelWalletShown, now_ms: int) -> tuple[int, ChannelWalletShown]:

@@ -27,7 +27,7 @@ from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
-from cluster.protocol.requests.channel_payloads import AbilitiesShown, GetAbilities
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
@@ -139,7 +139,7 @@ class Paying(Drafting):
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them first."""
         if fresh and self.running.wallets:
             now_ms = self.world.now().wall_ms
-            _, shown = await self._first.ask(self.running.wallets[0], GetAbilities(), AbilitiesShown)
+            _, shown = await self._first.ask(self.running.wallets[0], GetChannels(), ChannelsShown)
             self._channels.note(shown, now_ms)
         return self._channels.facts()
 

@@ -11,7 +11,7 @@ export default {
   "error.same-coordinator": "This code is from {first}. Get the code of the second computer.",
   "error.wrong-pin": "The device at this address does not have your first device's key, so nothing was sent to it. Check that you are on the right network. If your first device has changed, scan a new code from it.",
   "error.wrong-pin.code": "The device at this address does not have the key that this code names, so nothing was sent to it. Check that you are on the right network, and scan a new code from your first device.",
-  "error.upgrade-needed": "This needs a newer version of Assent on {first}. Update it there.",
+  "error.upgrade-needed": "{first} runs another version of Assent. Install the same one on all devices.",
   "error.malformed-reply": "The answer of {first} could not be verified, so it was ignored. Try again.",
   "error.backend-unreachable": "Your wallet cannot reach the Bitcoin network. Check the connection of {first}.",
   "error.never-synced": "Your wallet has not reached the Bitcoin network yet. Check the connection of {first}.",

@@ -8,7 +8,6 @@ from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST
 
 from assent._client.channels.listing import ChannelList
-from assent._client.channels.results import ChannelMember
 from assent._device.members.entering import Applicant
 from assent.cli.channel.views import print_list
 from assent.cli.joining import entering
@@ -16,6 +15,7 @@ from assent.cli.output import Output
 from cluster.admin.resharing_advice import for_hold
 from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.requests.channel_results import ChannelMember
 from cluster.signer.node.members.dealing import Hold
 
 ADD_BACKEND = "`assent chain use URL --node`"

@@ -1,4 +1,4 @@
-"""The offered types that describe channels. They need neither `lightning` nor `cluster.features.channels.protocol`.
+"""Channels, as commands, programs and other devices get them. These types load no channel code.
 
 The enums therefore repeat the values of the host's `Phase`, `Condition` and `Ending`.
 """
@@ -6,24 +6,11 @@ The enums therefore repeat the values of the host's `Phase`, `Condition` and `En
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Annotated
 
-from msgspec import Struct
+from msgspec import Meta, Struct
 
-from assent._client.channels.warnings import ChannelWarning
-
-__all__ = [
-    "Channel",
-    "ChannelCondition",
-    "ChannelEnding",
-    "ChannelForward",
-    "ChannelHtlc",
-    "ChannelMember",
-    "ChannelPhase",
-    "ChannelWallet",
-    "HintHop",
-    "RouteHint",
-    "short_id",
-]
+from cluster.protocol.requests.bounds import HexText
 
 
 class ChannelPhase(StrEnum):
@@ -59,6 +46,36 @@ class ChannelEnding(StrEnum):
     OURS = "our-commitment"
     THEIRS = "their-commitment"
     REVOKED = "revoked-commitment"
+
+
+class ChannelWarningCode(StrEnum):
+    """What keeps channels from sending or receiving. The values appear in output that scripts parse."""
+
+    TOO_LITTLE_CAPACITY = "too-little-capacity"
+    TOO_FEW_COINS = "too-few-coins"
+    PEER_AWAY = "peer-away"
+    MEMBERS_ASLEEP = "members-asleep"
+    BOOK_LOW = "book-low"
+    THEFT = "theft"
+    NOT_RESUMED = "not-resumed"
+    HALTED = "halted"
+    OPENING = "opening"
+    CLOSING = "closing"
+    REORGANISED = "reorganised"
+    BELOW_MINIMUM = "below-minimum"
+    NO_HINT = "no-hint"
+    DISABLED = "disabled"
+    BUSY = "busy"
+    FROZEN = "frozen"
+    DISK_LOW = "disk-low"
+    HIGH_FEE = "high-fee"
+
+
+class ChannelWarning(Struct, frozen=True):
+    """One such reason, by the host's unverified account. `message` says what is missing, and what to do."""
+
+    code: ChannelWarningCode
+    message: str
 
 
 class ChannelHtlc(Struct, frozen=True):
@@ -123,8 +140,8 @@ class Channel(Struct, frozen=True, kw_only=True):
         is_forward_listed: it is open, and the members' policies list it under `channels.forward`.
     """
 
-    id: str
-    peer: str
+    id: HexText
+    peer: Annotated[str, Meta(pattern=r"^[0-9a-f]{66}\Z")]
     address: str
     sats: int
     we_fund: bool
@@ -135,11 +152,11 @@ class Channel(Struct, frozen=True, kw_only=True):
     theirs_sats: int | None
     has_exit: bool
     exit_delay_blocks: int | None
-    funding_txid: str | None
+    funding_txid: HexText | None
     funding_vout: int | None
     confirmations: int
     ending: ChannelEnding | None
-    closing_txid: str | None
+    closing_txid: HexText | None
     closing_confirmations: int
     waiting_sats: int
     sweep_height: int | None
