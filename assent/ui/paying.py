@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from assent._client.relayed.cancelling import check_relayed_cancel
+from assent._client.relayed.checks import check_relayed_cancel
 from assent._client.relayed.connection import RelayError
 from assent.phone.instructions import DraftRows
 from assent.ui.acts import Batch, GetBatchFees

@@ -18,8 +18,8 @@ from assent.phone.reports import overview
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.protocol.accounts import Settlement
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.phone.device.first_device import FirstDevice
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.wallet_payloads import Overview
 from lightning.bolt3.tx import Input, Output, Tx
 from taproot import WalletPath
@@ -192,7 +192,7 @@ def test_the_payment_of_another_client_is_booked_and_no_closing_fee(story):
 
 def test_a_host_can_neither_write_a_channel_off_nor_invent_one(story):
     status = story.cluster.status()
-    closed = replace(status.channels[0], phase=Phase.CLOSED)
+    closed = replace(status.channels[0], phase=ChannelPhase.CLOSED)
     channels = closed, replace(closed, channel=bytes(32))
     settlements = tuple(Settlement(hosted.channel, 5, 5, 5) for hosted in channels)
     with story.purse.opened() as (_, wallet):

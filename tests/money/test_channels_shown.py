@@ -27,8 +27,7 @@ from assent.events import ignore
 from assent.phone.channels import MAX_CHANNELS_SHOWN, channels_shown
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.protocol.ability import Condition
-from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
+from cluster.features.channels.protocol.requests import MAX_SHOWN
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests.channel_payloads import ChannelsShown
@@ -70,9 +69,8 @@ def host(home, pocket, monkeypatch):
     return ScriptedHost(home, home.channel_wallet, monkeypatch)
 
 
-def test_the_offered_phases_and_endings_are_those_of_the_host():
-    assert (list(assent.ChannelPhase), list(assent.ChannelEnding)) == (list(Phase), list(Ending))
-    assert list(assent.ChannelCondition) == list(Condition)
+def test_the_offered_endings_are_those_of_the_host():
+    assert list(assent.ChannelEnding) == list(Ending)
 
 
 def test_the_default_wallet_shows_the_certified_channels_to_a_program_with_the_passphrase(host):

@@ -21,7 +21,7 @@ from cluster.errors import PeerError, Refused, UsageError
 from cluster.features.channels.protocol.ability import LONG_BLOCKS, LONG_S, ability_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.lost_books import BOOK_LOST
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.wire import messages as wire
 
@@ -57,7 +57,7 @@ def test_an_opening_waits_for_a_peer_that_sees_the_last_block_late(user, monkeyp
     user.open()
     user.mine()
     user.skip(6)
-    cluster.wait_for(Phase.OPEN)
+    cluster.wait_for(ChannelPhase.OPEN)
     assert user.open()["condition"] == "not-resumed" and "--force" not in user.out + user.said
     later(cluster, monkeypatch, cluster.peer.confirm)
     assert user.channel(*user.opening("--fee", "2sat/vB", "--wait", "5m"))["condition"] == "ready"

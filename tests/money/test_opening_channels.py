@@ -25,13 +25,8 @@ from assent.cli.output import Output
 from cluster.admin.request_details import named_payments, requester_says
 from cluster.errors import Misbehaviour, Refused, Waiting
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
-from cluster.features.channels.protocol.requests import (
-    CancelChannel,
-    CloseChannel,
-    FundChannel,
-    OpenChannel,
-    Phase,
-)
+from cluster.features.channels.protocol.requests import CancelChannel, CloseChannel, FundChannel, OpenChannel
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.bolt3.tx import Tx
 from lightning.log.state import State
 from lightning.log.steps import FactKind
@@ -98,7 +93,9 @@ def test_both_rounds_with_the_peer_are_reported_once(host, monkeypatch):
         if (asked := (host.count(OpenChannel), host.count(FundChannel))) in lagged:
             return status
         lagged.add(asked)
-        return replace(status, channels=tuple(replace(c, phase=Phase.NEGOTIATING) for c in status.channels))
+        return replace(
+            status, channels=tuple(replace(c, phase=ChannelPhase.NEGOTIATING) for c in status.channels)
+        )
 
     lagged, host.lie = set(), lag_once
     host.open()
@@ -191,7 +188,7 @@ def test_only_a_certified_close_lets_a_repeat_open_another(host):
     assert code(host.open(fails=7)) == "channel-forgotten"
     assert host.count(OpenChannel) == 1
     host.lie = lambda status: status
-    host.change(phase=Phase.CLOSED)
+    host.change(phase=ChannelPhase.CLOSED)
     assert (code(host.open(fails=4)), host.count(OpenChannel)) == ("channel-ended", 1)
     host.log.commit(host.log.seen(FactKind.CLOSED))
     assert host.open()["id"] != first["id"]
@@ -262,7 +259,10 @@ def test_an_expired_funding_cancels_the_channel_and_cannot_be_mined_beside_the_n
         later.setattr(Ledger, "now_ms", lambda ledger: now_ms(ledger) + 25 * 3_600_000)
         host.open()
     first, second = (Tx.parse(asks.unsigned_tx) for asks in host.asked if isinstance(asks, FundChannel))
-    assert [channel.phase for channel in host.channels.values()] == [Phase.FAILED, Phase.PENDING]
+    assert [channel.phase for channel in host.channels.values()] == [
+        ChannelPhase.FAILED,
+        ChannelPhase.PENDING,
+    ]
     assert {coin.outpoint for coin in first.inputs} & {coin.outpoint for coin in second.inputs}
 
 
@@ -302,13 +302,13 @@ def test_an_older_or_silent_host_is_named(host):
 
 def test_the_list_has_what_the_members_certified_whatever_the_host_says(host):
     channel = host.open()
-    host.change(sats=5, phase=Phase.OPEN)
+    host.change(sats=5, phase=ChannelPhase.OPEN)
     assert {key: host("show", channel["id"][:6])[key] for key in ("sats", "phase")} == {
         "sats": SATS,
         "phase": "pending",
     }
     host.confirm()
-    host.change(phase=Phase.FAILED)
+    host.change(phase=ChannelPhase.FAILED)
     assert host("show", channel["id"])["phase"] == "open"
     host.channels.clear()
     assert [listed["id"] for listed in host("list")["channels"]] == [channel["id"]]
@@ -437,13 +437,13 @@ def forced_at(host):
 @pytest.mark.parametrize(
     "claim",
     [
-        {"phase": Phase.CLOSED},
-        {"phase": Phase.FORCE_CLOSING},
+        {"phase": ChannelPhase.CLOSED},
+        {"phase": ChannelPhase.FORCE_CLOSING},
         {
-            "phase": Phase.CLOSING,
+            "phase": ChannelPhase.CLOSING,
             "view": ChannelView(bytes(32), 1, Ending.MUTUAL, b"c" * 32, closing_height=2),
         },
-        {"phase": Phase.FAILED, "view": None},
+        {"phase": ChannelPhase.FAILED, "view": None},
         {},
     ],
     ids=["closed", "force-closing", "mined", "failed", "only once asked"],
@@ -476,7 +476,7 @@ def test_a_certified_close_needs_no_request(host):
     channel = host.open()
     host.confirm()
     host.log.commit(host.log.seen(FactKind.CLOSED))
-    host.change(phase=Phase.CLOSED)
+    host.change(phase=ChannelPhase.CLOSED)
     assert host("close", channel["id"], "--force")["phase"] == "closed"
     assert not host.count(CloseChannel) and "host's word" not in host.pocket.said
 

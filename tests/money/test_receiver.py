@@ -23,7 +23,7 @@ from cluster.features.channels.protocol import payments
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, SetAddress
 from cluster.features.channels.protocol.receivable import Sale
-from cluster.features.channels.protocol.requests import CloseChannel, Phase, Query, Request, Status
+from cluster.features.channels.protocol.requests import CloseChannel, Query, Request, Status
 from cluster.features.channels.protocol.unstored import LIFE_S, Metadata
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.lanes import newcomer_lane
@@ -32,6 +32,7 @@ from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import KINDS, NO_ID, Kind, Propose, SignedMessage, StatusQuery
 from cluster.protocol.messages.kinds import Request as Spending
 from cluster.protocol.requests import wallet_payloads
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request, write_phone_request
 from cluster.protocol.requests.subject import read_once
 from cluster.protocol.roster.roster import RosterError
@@ -134,7 +135,7 @@ def test_the_host_refuses_every_other_request_and_stores_nothing(unchanged):
             assert shop._ask(kind, request, None, HOST).refused.tag == CLIENT, request
     shop.run(ms=3_000)
     assert {record.kind for record in shop.seats[HOST].disk[before:]} <= _NOISE
-    assert (shop.shown().phase, shop.shown().address) == (Phase.OPEN, address)
+    assert (shop.shown().phase, shop.shown().address) == (ChannelPhase.OPEN, address)
     assert not host_of(shop.coordinator).listen_at() and not shop.ends
     assert isinstance(shop.be_paid(invoice)[0], bytes)
 

@@ -26,7 +26,8 @@ from assent.cli.commands import run
 from cluster.errors import ChainError, PeerError, Refused, UsageError, Waiting
 from cluster.features.channels.host.invoices import Invoices
 from cluster.features.channels.protocol.books import ReserveBook
-from cluster.features.channels.protocol.requests import HostedChannel, OpenChannel, Phase
+from cluster.features.channels.protocol.requests import HostedChannel, OpenChannel
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.signer.node.owner_commands import Freeze
 from lightning.dealing import Book, deal
 from lightning.log.state import State
@@ -428,7 +429,7 @@ def test_a_host_that_invents_a_successor_chooses_neither_amount_nor_peer(ours, m
         invented = funding.channel_id(next(funding_ids(SimpleNamespace(id=ours.old))))
 
     def lie(status):
-        listed = HostedChannel(invented, funding.peer, funding.amount_sats, True, Phase.NEGOTIATING)
+        listed = HostedChannel(invented, funding.peer, funding.amount_sats, True, ChannelPhase.NEGOTIATING)
         status = replace(status, state=State(), certificate=None) if hides_old else status
         return replace(status, channels=(*status.channels, listed))
 
@@ -441,14 +442,14 @@ def test_a_host_that_calls_channels_closed_gets_no_second_funding(ours, monkeypa
     ours.renew("--again", fails=WAITS)
     ours.confirm()
     ours.earn(ours.cluster.wallet, 2_000_000)
-    lie_once(monkeypatch, claiming(Phase.OPEN, Phase.CLOSED))
+    lie_once(monkeypatch, claiming(ChannelPhase.OPEN, ChannelPhase.CLOSED))
     ours.renew("--again", fails=WAITS)
     assert ours.phases() == ["open", "open"]
 
 
 def test_a_host_that_calls_channels_closed_gets_no_close(ours, monkeypatch):
     ours.renew(fails=WAITS)
-    lie_once(monkeypatch, claiming(Phase.CLOSED, Phase.CLOSED))
+    lie_once(monkeypatch, claiming(ChannelPhase.CLOSED, ChannelPhase.CLOSED))
     ours.renew(fails=Refused.exit_code)
     assert ours.phases() == ["open", "pending"]
 

@@ -21,9 +21,10 @@ from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace
 from cluster.features.channels.protocol.host_requests import SetAddress
 from cluster.features.channels.protocol.payments import AddInvoices, CancelInvoices
-from cluster.features.channels.protocol.requests import TRIAL_RUNS, BookPiece, CloseChannel, Phase, Request
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, BookPiece, CloseChannel, Request
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.table import note
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.signer.judge.profiles import Texts
 from curve import Point, SecretScalar
 from frost.locks import make_lock
@@ -94,12 +95,12 @@ def test_it_may_neither_close_nor_open_nor_deal(site):
     for force in (False, True):
         site.close(force=force)
         assert site.wait_for(lambda shown: shown.trouble).trouble.tag == tags.CLIENT
-    assert (site.shown().phase, site.blocks.mempool, site.deal(1, "client")) == (Phase.OPEN, {}, None)
+    assert (site.shown().phase, site.blocks.mempool, site.deal(1, "client")) == (ChannelPhase.OPEN, {}, None)
     site.request_open()
-    assert site.wait_for(Phase.FAILED).trouble.tag == tags.CLIENT
+    assert site.wait_for(ChannelPhase.FAILED).trouble.tag == tags.CLIENT
     with site.as_owner():
         site.request_open()
-        assert site.wait_for(Phase.FAILED).trouble.tag == tags.DEALER
+        assert site.wait_for(ChannelPhase.FAILED).trouble.tag == tags.DEALER
 
 
 def test_it_cancels_no_invoice_of_another_client(site):
@@ -177,11 +178,11 @@ def test_its_refused_close_leaves_the_owners_waiting_and_only_it_is_told(site, f
     site.restart(HOST)
     with site.as_owner():
         site.close()
-        site.wait_for(Phase.CLOSING)
+        site.wait_for(ChannelPhase.CLOSING)
     site.close(force=force)
     site.wait_for(lambda shown: shown.trouble and shown.trouble.tag == tags.CLIENT)
     with site.as_owner():
-        assert site.shown().phase is Phase.CLOSING and tags.CLIENT not in str(site.shown().trouble)
+        assert site.shown().phase is ChannelPhase.CLOSING and tags.CLIENT not in str(site.shown().trouble)
     site.is_peer_up = True
     site.wait(lambda: site.blocks.mempool)
 
@@ -197,7 +198,9 @@ def test_its_closes_before_and_after_the_owners_block_nothing(site, force):
         site.close(force=bool(turn % 2))
         if site.run(lambda: site.blocks.mempool, ms=250):
             break
-    assert site.blocks.mempool and site.shown().phase is (Phase.FORCE_CLOSING if force else Phase.CLOSING)
+    assert site.blocks.mempool and site.shown().phase is (
+        ChannelPhase.FORCE_CLOSING if force else ChannelPhase.CLOSING
+    )
 
 
 @contextmanager
@@ -227,7 +230,7 @@ def test_an_owner_is_not_told_the_refusal_of_a_request_that_it_has_replaced(site
         with site.as_owner():
             site.close()
     with site.as_owner():
-        assert "policy-" not in str(site.wait_for(Phase.CLOSING).trouble)
+        assert "policy-" not in str(site.wait_for(ChannelPhase.CLOSING).trouble)
 
 
 def test_its_refusal_is_not_told_to_an_owner_who_awaits_the_peers_offer(site, monkeypatch):
@@ -235,7 +238,7 @@ def test_its_refusal_is_not_told_to_an_owner_who_awaits_the_peers_offer(site, mo
     monkeypatch.setattr(closing, "take_offer", lambda *_: ())
     with site.as_owner():
         site.close()
-        site.wait_for(lambda shown: shown.phase is Phase.CLOSING and shown.close is None)
+        site.wait_for(lambda shown: shown.phase is ChannelPhase.CLOSING and shown.close is None)
     site.close()
     site.wait_for(lambda shown: tags.CLIENT in str(shown.trouble))
     with site.as_owner():
@@ -263,7 +266,7 @@ def test_a_second_client_that_may_close_raises_the_fee_of_a_waiting_close():
     site.is_peer_up = False
     site.restart(HOST)
     site.close(fee_sats=400)
-    site.wait_for(Phase.CLOSING)
+    site.wait_for(ChannelPhase.CLOSING)
     with site.as_owner():
         site.close(fee_sats=600)
     site.run(ms=1_000)
@@ -318,6 +321,6 @@ def test_it_can_force_a_close_by_a_lock_that_does_not_open_but_gains_nothing(sit
     before = site.balance_sats()
     pay_with_false_lock(site)
     site.mine(147 - 36)
-    site.wait_for(Phase.FORCE_CLOSING)
+    site.wait_for(ChannelPhase.FORCE_CLOSING)
     site.finish()
     assert 299_000 < site.balance_sats() - before < 300_000  # our balance, less the fees

@@ -21,9 +21,10 @@ from cluster.admin.status_replies import CoordinatorStatus
 from cluster.admin.verbs import with_sections
 from cluster.features.channels.host import accounts, timeline
 from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
-from cluster.features.channels.protocol.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability, Condition
+from cluster.features.channels.protocol.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability
 from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Phase
+from cluster.features.channels.protocol.requests import UNLESS_RESTORED
+from cluster.protocol.requests.channel_results import ChannelCondition, ChannelPhase
 from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import read_payable
 from lightning.terms import Limits
@@ -236,19 +237,25 @@ def test_a_coordinator_that_sends_no_facts_is_judged_by_its_trouble():
     assert without_facts().sendable_msat == ability(cluster).sendable_msat > 0
     restored(cluster)
     cluster.run(ms=5_000)
-    assert without_facts().condition is Condition.HALTED and without_facts().is_stuck
+    assert without_facts().condition is ChannelCondition.HALTED and without_facts().is_stuck
 
 
 def test_a_connection_that_the_host_finds_silent_does_not_count():
     cluster = Cluster().open()
     shown = cluster.shown()
     silent = replace(shown, facts=replace(shown.facts, is_connected=False))
-    assert ability(cluster, replace(cluster.status(), channels=(silent,))).condition is Condition.PEER_AWAY
+    assert (
+        ability(cluster, replace(cluster.status(), channels=(silent,))).condition
+        is ChannelCondition.PEER_AWAY
+    )
 
 
 def test_a_channel_that_has_long_been_away_is_hinted_only_if_no_other_can_receive():
-    away, brief = Ability(Condition.PEER_AWAY, stuck_s=60), Ability(Condition.NOT_RESUMED)
-    ready, closing = Ability(Condition.READY, receivable_msat=9, inbound_msat=9), Ability(Condition.CLOSING)
+    away, brief = Ability(ChannelCondition.PEER_AWAY, stuck_s=60), Ability(ChannelCondition.NOT_RESUMED)
+    ready, closing = (
+        Ability(ChannelCondition.READY, receivable_msat=9, inbound_msat=9),
+        Ability(ChannelCondition.CLOSING),
+    )
     assert worth_hinting({b"a": away, b"b": brief, b"c": closing, b"r": ready}, 9) == [b"r", b"b"]
     assert worth_hinting({b"a": away, b"r": ready}, 10) == [b"r", b"a"]
     assert worth_hinting({b"a": away, b"c": closing}, 1) == [b"a"]
@@ -269,7 +276,7 @@ def test_a_funding_that_moves_after_the_peer_took_it_as_confirmed_is_a_finding()
     cluster.blocks.mined.append((first_height + 2, funding))
     cluster.restart(HOST)
     cluster.mine(8)
-    cluster.wait_for(Phase.OPEN)
+    cluster.wait_for(ChannelPhase.OPEN)
     cluster.run(ms=6_000)
     assert ["open another" in each.message for each in totals_of(cluster.status(), 3).warnings] == [True] * 2
     for height in (first_height, first_height + 2):

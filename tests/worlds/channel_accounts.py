@@ -19,7 +19,7 @@ from worlds.whole_export import entries_of
 from assent._client.books.export import Period
 from assent.ui.timeline import Timeline
 from chain.source import ChainTx
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.wire.messages import UpdateFulfillHtlc
 from taproot import WalletPath
@@ -194,7 +194,7 @@ class Story:
         cluster = self.cluster
         for _ in range(12):
             self.mine()
-            if (shown := cluster.shown()).phase is Phase.CLOSED:
+            if (shown := cluster.shown()).phase is ChannelPhase.CLOSED:
                 break
             if not cluster.blocks.mempool:
                 self.mine(max(1, shown.view.sweep_height - cluster.blocks.tip))

@@ -40,7 +40,6 @@ from cluster.features.channels.protocol.requests import (
     CloseChannel,
     FundChannel,
     OpenChannel,
-    Phase,
     PieceTaken,
     Query,
     Request,
@@ -53,6 +52,7 @@ from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.kinds import Request as Spending
 from cluster.protocol.records.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.wallets.origin import as_in
@@ -535,13 +535,13 @@ class Cluster(Nodes):
     def begin(self, sats=SATS):
         """Ask for a channel and draft its funding. Return that PSBT, or None if the channel has failed."""
         assert self.request_open(sats).refused is None
-        shown = self.wait_for(lambda shown: shown.phase is not Phase.NEGOTIATING)
-        if shown.phase is Phase.FAILED or self.status().state.channel(shown.channel) is None:
+        shown = self.wait_for(lambda shown: shown.phase is not ChannelPhase.NEGOTIATING)
+        if shown.phase is ChannelPhase.FAILED or self.status().state.channel(shown.channel) is None:
             return None
         psbt, unsigned_tx = self.draft(shown)
         self.ask(FundChannel(self.channel_id, unsigned_tx))
-        shown = self.wait_for(lambda shown: shown.phase in {Phase.PENDING, Phase.FAILED})
-        return psbt if shown.phase is Phase.PENDING else None
+        shown = self.wait_for(lambda shown: shown.phase in {ChannelPhase.PENDING, ChannelPhase.FAILED})
+        return psbt if shown.phase is ChannelPhase.PENDING else None
 
     def pay(self, psbt):
         view = self.request(self.wallet, psbt)
@@ -551,7 +551,7 @@ class Cluster(Nodes):
     def confirm(self):
         self.mine(6)
         self.peer.confirm()
-        self.channel_id = self.wait_for(Phase.OPEN).channel
+        self.channel_id = self.wait_for(ChannelPhase.OPEN).channel
         self.wait(lambda: self.peer.is_ready)
         return self
 
@@ -636,7 +636,7 @@ class Cluster(Nodes):
             self.mine()
             self.run(ms=1_000)
             shown = self.shown(to)
-            if shown.phase is Phase.CLOSED:
+            if shown.phase is ChannelPhase.CLOSED:
                 return shown
             self.mine(max(0, shown.view.sweep_height - self.blocks.tip))
-        return self.wait_for(Phase.CLOSED, to)
+        return self.wait_for(ChannelPhase.CLOSED, to)

@@ -18,11 +18,11 @@ from cluster.features.channels.protocol.requests import (
     FundChannel,
     HostedChannel,
     OpenChannel,
-    Phase,
     PieceTaken,
     Request,
     Status,
 )
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.wallets.channel_wallet import ChannelSpec
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Tx
@@ -86,7 +86,7 @@ class PaperHost:
         for _ in range(6):
             self.pocket.node.confirm()
         self.log.commit(self.log.seen(FactKind.FUNDED))
-        self.change(phase=Phase.OPEN, view=ChannelView(self.log.proposal.channel, funding_height=1))
+        self.change(phase=ChannelPhase.OPEN, view=ChannelView(self.log.proposal.channel, funding_height=1))
 
     def _unreachable(self, *_):
         raise PeerError("no coordinator", code="coordinator-unreachable")
@@ -131,10 +131,14 @@ class PaperHost:
             case CancelChannel(channel=channel_id):
                 if self.log.channel is not None and self.log.channel.terms is None:
                     self.log.commit(Drop(channel_id))
-                self.change(channel_id, phase=Phase.FAILED, trouble=Refused("channel-cancelled", "cancelled"))
+                self.change(
+                    channel_id, phase=ChannelPhase.FAILED, trouble=Refused("channel-cancelled", "cancelled")
+                )
             case CloseChannel(channel=channel_id, force=force):
                 view = ChannelView(channel_id, 1, Ending.OURS if force else Ending.MUTUAL, b"c" * 32)
-                self.change(channel_id, phase=Phase.FORCE_CLOSING if force else Phase.CLOSING, view=view)
+                self.change(
+                    channel_id, phase=ChannelPhase.FORCE_CLOSING if force else ChannelPhase.CLOSING, view=view
+                )
             case BookPiece():
                 self._store(asks)
         return None
@@ -153,7 +157,7 @@ class PaperHost:
             asks.peer,
             asks.sats,
             True,
-            Phase.NEEDS_FUNDING,
+            ChannelPhase.NEEDS_FUNDING,
             asks.address,
             True,
             log.peer.side.keys,
@@ -169,7 +173,7 @@ class PaperHost:
             fund = Fund(log.proposal.channel, peer.side, peer.point(0), tx.txid(), vout, tx.to_bytes())
         log.commit(fund, Sign(log.proposal.channel))
         self.sign_exit()
-        self.change(phase=Phase.PENDING)
+        self.change(phase=ChannelPhase.PENDING)
 
     def sign_exit(self):
         self.log.commit(self.log.take())

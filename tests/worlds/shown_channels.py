@@ -12,8 +12,9 @@ from worlds.homely import Home
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import AskQuote, InvoiceNews, News, PaymentRequest, Quote
-from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.features.channels.protocol.requests import HostedChannel, Status
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.wallets.channel_wallet import Fitness, spec_for_channels
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.invoices import InvoiceTerms, write_invoice
@@ -58,7 +59,8 @@ class ScriptedHost:
         [channel] = state.channels
         self.id, self.peer, self.calls = channel.id.hex(), channel.proposal.peer.hex(), 0
         self.hosted = HostedChannel(
-            channel.id, channel.proposal.peer, 1, we_fund=False, phase=Phase.OPEN, address=HOSTILE, is_connected=True,
+            channel.id, channel.proposal.peer, 1, we_fund=False, phase=ChannelPhase.OPEN, address=HOSTILE,
+            is_connected=True,
             view=ChannelView(channel.id, funding_height=101), trouble=Refused("peer-error", HOSTILE),
         )  # fmt: skip
         self.status = Status(

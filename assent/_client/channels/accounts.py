@@ -15,17 +15,18 @@ from assent._client.payment_state.channel_accounts import (
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import unbooked_loops
 from cluster.features.channels.protocol.accounts import ChannelDates, Settlement, as_it_stands, held_msat
-from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.features.channels.protocol.requests import HostedChannel, Status
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord, MovementRecord
 from cluster.protocol.records.payments import InvoicePaidRecord
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.forward_duties import undecided
 from lightning.log.state import Channel, Stage, State
 from lightning.views import Ending
 
 __all__ = ["store_accounts"]
 
-_ENDING = frozenset({Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED})
+_ENDING = frozenset({ChannelPhase.CLOSING, ChannelPhase.FORCE_CLOSING, ChannelPhase.CLOSED})
 
 
 def store_accounts(ledger: Ledger, status: Status, asked_ms: int | None = None) -> None:
@@ -149,7 +150,7 @@ def _stage(channel: Channel, hosted: HostedChannel | None) -> AccountStage:
     if needs_block and not (view and view.funding_height):
         return AccountStage.UNFUNDED
     # The host alone cannot write a channel off: the members certify its close, or the wallet sees the coins return.
-    if phase is Phase.CLOSED and view and (channel.stage is Stage.CLOSED or view.returned_sats):
+    if phase is ChannelPhase.CLOSED and view and (channel.stage is Stage.CLOSED or view.returned_sats):
         return AccountStage.CLOSED
     if phase in _ENDING or channel.stage is Stage.CLOSED:
         return AccountStage.CLOSING
@@ -160,7 +161,7 @@ def _resolved(
     known: ChannelAccountRecord | None, hosted: HostedChannel | None, settlement: Settlement | None
 ) -> ChannelAccountRecord | None:
     """Return the account of a channel that has left the log, or None if it never had coins."""
-    account, was_closed = known, hosted is not None and hosted.phase is Phase.CLOSED
+    account, was_closed = known, hosted is not None and hosted.phase is ChannelPhase.CLOSED
     if account is None and hosted is not None and hosted.funding and was_closed:
         account = ChannelAccountRecord(0, hosted.channel, hosted.funding, hosted.sats, hosted.we_fund)
     if account is None:

@@ -26,7 +26,7 @@ UNFUNDED = frozenset({ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING, Chan
 def cancel_stopped(link: HostLink, wallet: SyncedWallet, status: Status) -> Status:
     """Cancel each channel whose funding by this client was refused, has expired or was withdrawn."""
     for hosted in status.channels:
-        is_unfunded = hosted.we_fund and ChannelPhase(hosted.phase) in UNFUNDED
+        is_unfunded = hosted.we_fund and hosted.phase in UNFUNDED
         found = funding_of(wallet, hosted.channel) if is_unfunded else None
         if found is None or found[1].stop is None:
             continue

@@ -17,9 +17,9 @@ from assent._client.channels.offers import Offers, offers_of
 from assent._client.channels.totals import totals_of, warnings_of
 from cluster.errors import Misbehaviour, UsageError, one_line
 from cluster.features.channels.protocol.abilities import ENDING, NO_COINS_TAG, abilities_of
-from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.ability import Ability, Limit
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.features.channels.protocol.requests import HostedChannel, Status
 from cluster.protocol.requests.channel_results import (
     Channel,
     ChannelCondition,
@@ -28,9 +28,10 @@ from cluster.protocol.requests.channel_results import (
     ChannelHtlc,
     ChannelMember,
     ChannelPhase,
-    ChannelWarning,
+    ChannelWallet,
 )
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import TRUSTED
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
@@ -55,11 +56,11 @@ __all__ = [
 ]
 
 _PHASES = {
-    Stage.PROPOSED: Phase.NEGOTIATING,
-    Stage.FUNDING: Phase.PENDING,
-    Stage.FUNDED: Phase.OPEN,
-    Stage.CLOSED: Phase.CLOSED,
-    Stage.ABANDONED: Phase.FAILED,
+    Stage.PROPOSED: ChannelPhase.NEGOTIATING,
+    Stage.FUNDING: ChannelPhase.PENDING,
+    Stage.FUNDED: ChannelPhase.OPEN,
+    Stage.CLOSED: ChannelPhase.CLOSED,
+    Stage.ABANDONED: ChannelPhase.FAILED,
 }
 _MIN_PREFIX = 4
 
@@ -77,28 +78,17 @@ class BookInfo(Struct, frozen=True):
     dealer: str
 
 
-class ChannelList(Struct, frozen=True, kw_only=True):
-    """A channel wallet with its channels. Peers reach it as `node_id` at `listens`, unless that is "".
+class ChannelList(ChannelWallet, frozen=True, kw_only=True):
+    """A channel wallet with the details that only commands show.
 
-    `height` is the host's view of the chain's tip, and `log_height` the length of the certified log.
+    `log_height` is the length of the certified log.
     `graph_loading` is set while the host downloads the public channels.
     """
 
-    wallet: str
-    node_id: str
-    listens: str
     dealing_key: str
-    threshold: int
-    must_stay_on: int
     may_be_hostile: int
-    height: int
     log_height: int
-    members: tuple[ChannelMember, ...]
     books: tuple[BookInfo, ...]
-    channels: tuple[Channel, ...]
-    sendable_msat: int = 0
-    receivable_msat: int = 0
-    warnings: tuple[ChannelWarning, ...] = ()
     graph_loading: Loading | None = None
     offers: Offers = Offers()
     last_refused_forward: str = ""
@@ -166,6 +156,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
             _with_ability(_channel_info(channel, status), abilities.get(channel.channel), status.missing_sats)
             for channel in (*hosted.values(), *hidden)
         ),
+        trusted=TRUSTED,
         sendable_msat=totals.sendable_msat,
         receivable_msat=totals.receivable_msat,
         warnings=totals.warnings,
@@ -220,7 +211,7 @@ def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
         address=one_line(hosted.address),
         sats=hosted.sats,
         we_fund=hosted.we_fund,
-        phase=ChannelPhase(hosted.phase),
+        phase=hosted.phase,
         is_connected=hosted.is_connected,
         is_certified=certified is not None,
         ours_sats=None,
@@ -257,8 +248,8 @@ def _forward(held: Forwarding) -> ChannelForward:
 def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> Channel:
     if ability is None or info.phase is ChannelPhase.FAILED:
         has_ended = info.phase in {ChannelPhase.CLOSED, ChannelPhase.FAILED}
-        ability = Ability(Condition.ENDED if has_ended else Condition.OPENING)
-    is_stopped = ability.condition is not Condition.READY
+        ability = Ability(ChannelCondition.ENDED if has_ended else ChannelCondition.OPENING)
+    is_stopped = ability.condition is not ChannelCondition.READY
     if not info.trouble and (
         told := [
             it for it in ability.hindrances if is_stopped or it.code in (Limit.REORGANISED, Limit.DISK_LOW)
@@ -267,7 +258,7 @@ def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> 
         info = replace(info, trouble=told[0].line, trouble_code=told[0].tag or told[0].code.value)
     return replace(
         info,
-        condition=ChannelCondition(ability.condition),
+        condition=ability.condition,
         sendable_msat=ability.sendable_msat,
         receivable_msat=ability.receivable_msat,
         min_send_msat=ability.min_send_msat,
@@ -276,7 +267,7 @@ def _with_ability(info: Channel, ability: Ability | None, missing_sats: int) -> 
     )
 
 
-def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> Channel:
+def _as_certified(info: Channel, claimed: ChannelPhase, channel: CertifiedChannel) -> Channel:
     proposal, terms = channel.proposal, channel.terms
     info = replace(
         info,
@@ -287,8 +278,8 @@ def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> C
     )
     # The host alone must make a channel look neither funded nor unfunded.
     is_denied = channel.stage is Stage.FUNDED and claimed not in ENDING
-    if claimed is Phase.OPEN or is_denied:
-        info = replace(info, phase=ChannelPhase(_PHASES[channel.stage]))
+    if claimed is ChannelPhase.OPEN or is_denied:
+        info = replace(info, phase=_PHASES[channel.stage])
     if info.phase is ChannelPhase.OPEN:
         info = replace(info, payments_left=payments_in(locks_left(channel)))
     if terms is not None:

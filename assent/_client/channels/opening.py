@@ -30,7 +30,6 @@ from cluster.features.channels.protocol.requests import (
     CancelChannel,
     FundChannel,
     OpenChannel,
-    Phase,
     Request,
     Status,
 )
@@ -205,7 +204,7 @@ class _Opener:
         """Return the id of the channel that an interrupted command asked for, or None."""
         for hosted in status.channels:
             payment_id = hosted.channel[:16]
-            is_waiting = hosted.phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}
+            is_waiting = hosted.phase in {ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING}
             is_own = self.funding.includes(payment_id) and hosted.channel == self.funding.channel_id(
                 payment_id
             )

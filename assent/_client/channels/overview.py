@@ -17,7 +17,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.requests.channel_results import Channel, ChannelWallet
-from cluster.protocol.wallets.channel_wallet import TRUSTED, is_channel_wallet
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = [
     "channel_wallet_ids",
@@ -66,7 +66,7 @@ def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> C
             listed = with_renewals(
                 link.listing(status), status, BookCopies(datadir, wallet.wallet_id).directory
             )
-    return convert({**to_builtins(listed), "trusted": TRUSTED}, ChannelWallet)
+    return convert(to_builtins(listed), ChannelWallet)
 
 
 def viewer_has_no_channels() -> UsageError:

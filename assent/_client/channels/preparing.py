@@ -38,7 +38,8 @@ from assent.events import Event, Level
 from cluster.errors import ChainError, ClusterError, Refused, Waiting
 from cluster.features.channels.protocol.books import Taker
 from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.protocol.requests import TRIAL_RUNS, Phase, Request, Status, TryChannel
+from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
+from cluster.protocol.requests.channel_results import ChannelPhase
 from policy.judging.channel_tags import EXIT_COIN
 from policy.profile.wording import rate, sats
 from taproot.choose import Draft
@@ -221,7 +222,7 @@ class Preparation:
         """Return True for a renewal, for a large book, and before dealing anew for a peer that failed an opening."""
         opening = self._opening
         phases = [it.phase for it in status.channels if it.peer == opening.peer.node_id and it.we_fund]
-        has_failed = deals and phases[-1:] == [Phase.FAILED]
+        has_failed = deals and phases[-1:] == [ChannelPhase.FAILED]
         return bool(opening.renews) or has_failed or is_book_large(link, status, opening.book, self._taker)
 
     def _check_wallet(self, link: HostLink, status: Status) -> bool:

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping
 from assent._client.channels.stored_capacity import Totals
 from assent._client.channels.warnings import too_few_coins
 from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
-from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.ability import Ability, Limit
 from cluster.features.channels.protocol.requests import Status
-from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
+from cluster.protocol.requests.channel_results import ChannelCondition, ChannelWarning, ChannelWarningCode
 
 __all__ = ["totals_of", "warnings_of"]
 
@@ -37,15 +37,18 @@ def warnings_of(ability: Ability, missing_sats: int) -> tuple[ChannelWarning, ..
 def _wallet_warnings(
     by_id: Mapping[bytes, Ability], awake: int, must_stay_on: int
 ) -> Iterator[ChannelWarning]:
-    skipped: set[Condition | Limit] = set()
+    skipped: set[ChannelCondition | Limit] = set()
     told = [each for ability in by_id.values() for each in ability.hindrances]
     lacks_room = any(each.code is Limit.DISK_LOW for each in told)
     if (
         awake < must_stay_on
         and not lacks_room
-        and any(each.condition in (Condition.MEMBERS_ASLEEP, Condition.HALTED) for each in by_id.values())
+        and any(
+            each.condition in (ChannelCondition.MEMBERS_ASLEEP, ChannelCondition.HALTED)
+            for each in by_id.values()
+        )
     ):
-        skipped.add(Condition.MEMBERS_ASLEEP)
+        skipped.add(ChannelCondition.MEMBERS_ASLEEP)
         advice = next((each.do for each in told if each.tag == "members-asleep"), "start the others")
         yield ChannelWarning(
             ChannelWarningCode.MEMBERS_ASLEEP,

@@ -1,4 +1,4 @@
-"""Checks a fee bump or a swap that the first device drafted, and the receipt that it reports."""
+"""Checks a fee bump, a cancellation or a swap that the first device drafted, and the receipt that it reports."""
 
 from __future__ import annotations
 
@@ -7,14 +7,15 @@ import hashlib
 from assent._client.payments.errors import bump_lowers_amount
 from assent.node import Node
 from cluster.admin.draft_needs import WeighDraft
+from cluster.admin.draft_verbs import CheckCancel
 from cluster.errors import Misbehaviour, PeerError, Refused, Waiting
-from cluster.protocol.requests.draft_checks import check_payees
+from cluster.protocol.requests.draft_checks import check_cancel, check_payees
 from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import Drafted
 from taproot import Invoice, Payment, Spend
 
-__all__ = ["check_lockup", "check_receipt", "check_relayed_bump"]
+__all__ = ["check_lockup", "check_receipt", "check_relayed_bump", "check_relayed_cancel"]
 
 
 def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted, *, from_amount: bool) -> None:
@@ -31,6 +32,15 @@ def check_relayed_bump(node: Node | None, subject: Subject, drafted: Drafted, *,
         raise bump_lowers_amount(payment.id[:12])
     name = subject.wallet.charter.name
     node._call(WeighDraft(name, drafted.psbt, subject.client, payment.txid, is_sweep))
+
+
+def check_relayed_cancel(node: Node | None, subject: Subject, drafted: Drafted) -> None:
+    """Act as `check_cancel`, with the records of `node`. A device without a node has none."""
+    txid = None if drafted.payment is None else drafted.payment.txid
+    if node is None or txid is None:
+        check_cancel(subject.spend, txid, lambda spend: ())
+    else:
+        node._call(CheckCancel(subject.wallet.charter.name, drafted.psbt, subject.client, txid))
 
 
 def check_lockup(spend: Spend, invoice: Invoice | None) -> Invoice:

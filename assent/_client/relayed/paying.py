@@ -20,8 +20,12 @@ from assent._client.payments.order import Order
 from assent._client.payments.planning.needs import report_needs
 from assent._client.payments.results.results import Outcome, PaymentResult, outcome_of
 from assent._client.payments.results.waits import waits_of
-from assent._client.relayed.cancelling import check_relayed_cancel
-from assent._client.relayed.checks import check_lockup, check_receipt, check_relayed_bump
+from assent._client.relayed.checks import (
+    check_lockup,
+    check_receipt,
+    check_relayed_bump,
+    check_relayed_cancel,
+)
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent.events import Event, Level, Progress
 from cluster.admin.pending import RequestShown

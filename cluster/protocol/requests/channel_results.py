@@ -1,6 +1,6 @@
 """Channels, as commands, programs and other devices get them. These types load no channel code.
 
-The enums therefore repeat the values of the host's `Phase`, `Condition` and `Ending`.
+`ChannelEnding` therefore repeats the values of `lightning.views.Ending`.
 """
 
 from __future__ import annotations
@@ -18,12 +18,16 @@ class ChannelPhase(StrEnum):
 
     NEGOTIATING = "negotiating"
     NEEDS_FUNDING = "needs-funding"
+    """The peer has accepted, and the client must draft the funding transaction."""
     PENDING = "pending"
+    """Both first commitments are signed, and the funding coin is not yet 6 blocks deep."""
     OPEN = "open"
     CLOSING = "closing"
     FORCE_CLOSING = "force-closing"
+    """A commitment of either side is published, and our output is not yet in the wallet."""
     CLOSED = "closed"
     FAILED = "failed"
+    """It was never funded."""
 
 
 class ChannelCondition(StrEnum):

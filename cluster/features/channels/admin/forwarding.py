@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping
 
 from cluster.admin.channel_replies import ChannelFinding
 from cluster.features.channels.admin.findings import INFO, WARNING
-from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.ability import Ability, Limit
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import ChannelCondition
 
 __all__ = ["forwarding_findings"]
 
@@ -24,7 +25,11 @@ def forwarding_findings(
     listed = dict(status.forward_list)
     peers = {each.channel: each.peer for each in status.channels}
     peers |= {each.id: each.proposal.peer for each in status.state.channels}
-    live = [key for key, it in abilities.items() if it.condition not in (Condition.CLOSING, Condition.ENDED)]
+    live = [
+        key
+        for key, it in abilities.items()
+        if it.condition not in (ChannelCondition.CLOSING, ChannelCondition.ENDED)
+    ]
     for key in listed:
         later = live[live.index(key) + 1 :] if key in live else live
         successors = [other for other in later if peers[other] == peers.get(key)]

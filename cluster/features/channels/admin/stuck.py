@@ -19,21 +19,22 @@ from cluster.features.channels.admin.findings import (
 )
 from cluster.features.channels.admin.forwarding import forwarding_findings
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
-from cluster.features.channels.protocol.ability import Ability, Condition, Limit
+from cluster.features.channels.protocol.ability import Ability, Limit
 from cluster.features.channels.protocol.lost_books import BOOK_LOST, lost_book
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
+from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.log.state import RULES
 from policy.profile.wording import sats
 
 __all__ = ["with_abilities"]
 
-_CODES: dict[Condition | Limit, str] = {
-    Condition.OPENING: "channel-open-stuck",
-    Condition.PEER_AWAY: "channel-peer-away",
-    Condition.NOT_RESUMED: "channel-halted",
-    Condition.HALTED: "channel-halted",
-    Condition.MEMBERS_ASLEEP: "channel-updates-stopped",
-    Condition.CLOSING: "channel-close-stuck",
+_CODES: dict[ChannelCondition | Limit, str] = {
+    ChannelCondition.OPENING: "channel-open-stuck",
+    ChannelCondition.PEER_AWAY: "channel-peer-away",
+    ChannelCondition.NOT_RESUMED: "channel-halted",
+    ChannelCondition.HALTED: "channel-halted",
+    ChannelCondition.MEMBERS_ASLEEP: "channel-updates-stopped",
+    ChannelCondition.CLOSING: "channel-close-stuck",
 }
 
 _ABOUT_MEMBERS = {"channel-updates-stopped", "channel-exits-stopped", "channel-handover"}
@@ -42,7 +43,9 @@ _ABOUT_MEMBERS = {"channel-updates-stopped", "channel-exits-stopped", "channel-h
 def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
     """Add each channel's figures, and a finding for each that is stuck."""
     abilities = abilities_of(status, health.must_stay_on)
-    live = {key.hex(): each for key, each in abilities.items() if each.condition is not Condition.ENDED}
+    live = {
+        key.hex(): each for key, each in abilities.items() if each.condition is not ChannelCondition.ENDED
+    }
     found = [finding for key, each in live.items() for finding in _findings(key, each)]
     recent = [finding for key, each in live.items() for finding in _recent(key, each)]
     if any(finding.code in _ABOUT_MEMBERS for finding in health.findings):
@@ -102,7 +105,7 @@ def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
 
 def _recent(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
     """Yield the finding that follows if the channel's condition lasts. An opening or a close may yet go on."""
-    severity = INFO if ability.condition in (Condition.OPENING, Condition.CLOSING) else WARNING
+    severity = INFO if ability.condition in (ChannelCondition.OPENING, ChannelCondition.CLOSING) else WARNING
     for finding in () if ability.is_stuck else _findings(channel_id, replace(ability, is_stuck=True)):
         if finding.code == _CODES.get(ability.condition):
             yield replace(finding, severity=severity)

@@ -16,11 +16,12 @@ from cluster.features.channels.host.status import lasting_trouble, live_channel,
 from cluster.features.channels.host.timeline import Timeline
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
-from cluster.features.channels.protocol.ability import Ability, Condition, ability_of, condition_of
+from cluster.features.channels.protocol.ability import Ability, ability_of, condition_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.receivable import Sales
 from cluster.features.channels.protocol.requests import HostedChannel, Status
+from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.log.book_life import Paces
 from lightning.log.capacity import is_small
 from lightning.log.queries import receivable_msat
@@ -31,7 +32,7 @@ FOLLOW_EVERY_MS = 1_000
 UNANSWERED_MS = 60_000
 """How long a peer may owe its answer to an update before the channel counts as halted."""
 
-_IN_TRANSIT = (Condition.OPENING, Condition.CLOSING)
+_IN_TRANSIT = (ChannelCondition.OPENING, ChannelCondition.CLOSING)
 
 _UNANSWERED = Refusal(
     Trouble.PEER_UNREACHABLE, "the peer is connected, but does not answer the channel's last update"
@@ -82,15 +83,19 @@ class Accounts:
                 if note.second_point and note.view and not note.taken_height:
                     hosted.amend(taken_height=note.view.funding_height)
         start = now_ms, tip
-        unresumed = (key for key, condition in conditions.items() if condition is Condition.NOT_RESUMED)
+        unresumed = (
+            key for key, condition in conditions.items() if condition is ChannelCondition.NOT_RESUMED
+        )
         self._returns = {key: self._returns.get(key, start) for key in unresumed}
         if self._wallet.log.is_working:
             self._away = away
 
-    def _follow_waits(self, workers: ChannelWorkers, condition: Condition) -> None:
+    def _follow_waits(self, workers: ChannelWorkers, condition: ChannelCondition) -> None:
         is_hindered = condition in _IN_TRANSIT and _cause(workers, live_channel(workers, ())) is not None
         self._timeline.follow(workers.hosted.id, condition)
-        self._hindered.follow(workers.hosted.id, Condition.HALTED if is_hindered else Condition.READY)
+        self._hindered.follow(
+            workers.hosted.id, ChannelCondition.HALTED if is_hindered else ChannelCondition.READY
+        )
 
     def status(self) -> Status:
         """Return the status with the facts of each certified channel. This stores nothing."""
@@ -119,7 +124,7 @@ class Accounts:
                 continue
             present = _present(workers)
             inputs = shared, channel, present, forwarding, key in uncovered, workers.hosted.note
-            if not is_followed and condition_of(channel, present) is not Condition.READY:
+            if not is_followed and condition_of(channel, present) is not ChannelCondition.READY:
                 is_followed = True
                 self.follow(at_once=True)
             if key in kept and kept[key][0] == inputs:
@@ -128,7 +133,7 @@ class Accounts:
                 continue
             facts = self._facts(live_channel(workers, uncovered), key in uncovered)
             known[key] = ability_of(channel, facts or present, tip)
-            if facts is not None and known[key].condition is Condition.READY:
+            if facts is not None and known[key].condition is ChannelCondition.READY:
                 self._ready[key] = inputs, known[key]
         return known
 
@@ -162,7 +167,7 @@ class Accounts:
 
     def _lately(self, hosted: Hosted, facts: ChannelFacts) -> tuple[int, int] | None:
         condition = condition_of(hosted.channel, facts)
-        if condition is Condition.NOT_RESUMED:
+        if condition is ChannelCondition.NOT_RESUMED:
             now_ms, tip = self._wallet.context.now_ms, self._wallet.members.tip()
             at_ms, height = self._returns.get(hosted.id, (now_ms, tip))
             return (now_ms - at_ms) // 1_000, max(0, tip - height) if height else 0

@@ -25,7 +25,7 @@ from cluster.features.channels.host.peers import Talk
 from cluster.features.channels.host.rollback import RollbackWatch
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from cluster.features.channels.protocol.orders import AskAbandon, Judged
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.state import Channel, Stage
 from lightning.log.steps import Drop, Fact, FactKind, Seen
 from lightning.values import Refusal
@@ -62,7 +62,7 @@ class ChannelWorkers:
             if hosted.id in wallet.records.notes and not note.opening and not note.ended:
                 view = note.view
                 was_funded = view is not None and view.ending is not None and not view.is_wrong_coin
-                ended = Phase.CLOSED if was_funded else Phase.FAILED
+                ended = ChannelPhase.CLOSED if was_funded else ChannelPhase.FAILED
                 hosted.amend(
                     ended=ended,
                     exit_nonces=(),

@@ -20,10 +20,11 @@ from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelf, Shelves
 from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.ability import Condition, condition_of
+from cluster.features.channels.protocol.ability import condition_of
 from cluster.features.channels.protocol.books import ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
+from cluster.protocol.requests.channel_results import ChannelCondition
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.tx import Tx
@@ -291,7 +292,7 @@ class Hosted:
     @property
     def takes_htlcs(self) -> bool:
         """True if HTLCs can be added now or in a moment."""
-        return self.logged is not None and condition_of(self.logged, self.facts) is Condition.READY
+        return self.logged is not None and condition_of(self.logged, self.facts) is ChannelCondition.READY
 
     @property
     def has_book(self) -> bool:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
+from cluster.features.channels.protocol.requests import MAX_SHOWN
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.channel_pieces import Form, Joiner, cut, piece_in
 from cluster.protocol.records.channels import ChannelHostRecord
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.group import Group
 from lightning.log.certificates import check_certified
 from lightning.log.deltas import Difference, completed, difference, is_whole_due
@@ -102,7 +103,7 @@ class Note(Value, frozen=True, tag="note"):
     is_cancelled: bool = False
     trouble: Refused | None = None
     """Why the channel failed, or why the last request for it was refused."""
-    ended: Phase | None = None
+    ended: ChannelPhase | None = None
     view: ChannelView | None = None
     taken_height: int = 0
     """The height of the funding when the peer took it as confirmed."""

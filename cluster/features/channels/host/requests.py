@@ -20,11 +20,11 @@ from cluster.features.channels.protocol.requests import (
     CloseChannel,
     FundChannel,
     OpenChannel,
-    Phase,
     PieceTaken,
     TryChannel,
 )
 from cluster.protocol.messages.codec import Message
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.book import check_header
 from lightning.log.opening import check_point
 from lightning.log.state import Stage
@@ -159,10 +159,10 @@ def cancel_channel(hosted: Hosted) -> None:
     """Give up a channel that is not funded. Members agree only if they have not signed its funding."""
     check_host(hosted.wallet)
     phase = phase_of(hosted)
-    if phase is Phase.FAILED:
+    if phase is ChannelPhase.FAILED:
         return
-    is_ours = phase is Phase.PENDING and hosted.note.we_fund
-    if not is_ours and phase not in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}:
+    is_ours = phase is ChannelPhase.PENDING and hosted.note.we_fund
+    if not is_ours and phase not in {ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING}:
         raise _wrong_phase(hosted, "can no longer be cancelled; close it instead")
     hosted.amend(is_cancelled=True, trouble=None)
 
@@ -170,7 +170,7 @@ def cancel_channel(hosted: Hosted) -> None:
 def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None:
     """Store a request to close. A later one can raise the fee, or close by force after all."""
     note, header, phase = hosted.note, message.header, phase_of(hosted)
-    if header.request_id in note.close_requests or phase in {Phase.CLOSED, Phase.FORCE_CLOSING}:
+    if header.request_id in note.close_requests or phase in {ChannelPhase.CLOSED, ChannelPhase.FORCE_CLOSING}:
         return
     if hosted.logged is None or not hosted.logged.ours:
         raise _wrong_phase(hosted, "holds no coins to close")

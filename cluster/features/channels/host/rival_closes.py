@@ -10,7 +10,8 @@ from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.records import Closing, Note
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.requests import HostedChannel, Phase
+from cluster.features.channels.protocol.requests import HostedChannel
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.values import Refusal
 
 _SHOWN_MS = 60_000
@@ -65,7 +66,7 @@ def try_each(
 def shown_to(wallet: WalletParts, client: bytes, channel: HostedChannel) -> HostedChannel:
     """Return a channel's account with the recent refusal that only this client is told."""
     hosted = wallet.channels.get(channel.channel)
-    if hosted is None or channel.phase in {Phase.FORCE_CLOSING, Phase.CLOSED}:
+    if hosted is None or channel.phase in {ChannelPhase.FORCE_CLOSING, ChannelPhase.CLOSED}:
         return channel
     refused, until_ms = hosted.close.refusals.get(client, (None, 0))
     return replace(channel, trouble=refused) if wallet.context.now_ms < until_ms else channel

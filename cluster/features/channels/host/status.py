@@ -24,14 +24,8 @@ from cluster.features.channels.host.troubles import (
 )
 from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import (
-    EXIT_HELD,
-    MAX_BOOKS,
-    MAX_ENDED,
-    HostedChannel,
-    Phase,
-    Status,
-)
+from cluster.features.channels.protocol.requests import EXIT_HELD, MAX_BOOKS, MAX_ENDED, HostedChannel, Status
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.capacity import is_small
 from lightning.log.closing_duty import RENEW, Reason
 from lightning.log.fee_rates import excess
@@ -100,28 +94,30 @@ def _shown_notes(wallet: WalletParts, live: Collection[bytes]) -> list[Note]:
     return [note for note in notes if note.channel not in left_out]
 
 
-def phase_of(hosted: Hosted) -> Phase:
+def phase_of(hosted: Hosted) -> ChannelPhase:
     """Return where a channel stands."""
     note, channel, view = hosted.note, hosted.logged, hosted.note.view
     if channel is None or not channel.ours:
         if note.ended or note.trouble:
-            return note.ended or Phase.FAILED
-        return Phase.NEEDS_FUNDING if hosted.accepted and not hosted.fund else Phase.NEGOTIATING
+            return note.ended or ChannelPhase.FAILED
+        return ChannelPhase.NEEDS_FUNDING if hosted.accepted and not hosted.fund else ChannelPhase.NEGOTIATING
     if view is not None and view.ending is not None:
         if view.closing_height and not view.waiting_sats:
-            return Phase.CLOSED
+            return ChannelPhase.CLOSED
         if view.ending is not Ending.MUTUAL:
-            return Phase.FORCE_CLOSING
-        return Phase.CLOSED if view.closing_height else Phase.CLOSING
+            return ChannelPhase.FORCE_CLOSING
+        return ChannelPhase.CLOSED if view.closing_height else ChannelPhase.CLOSING
     if note.exit_tx:
-        return Phase.FORCE_CLOSING
+        return ChannelPhase.FORCE_CLOSING
     if channel.stage is Stage.FUNDED:
         is_approved = note.closing is not None and note.closing.is_approved
-        return Phase.CLOSING if note.is_shut_down or is_approved else Phase.OPEN
-    return {Stage.CLOSED: Phase.CLOSED, Stage.ABANDONED: Phase.FAILED}.get(channel.stage, Phase.PENDING)
+        return ChannelPhase.CLOSING if note.is_shut_down or is_approved else ChannelPhase.OPEN
+    return {Stage.CLOSED: ChannelPhase.CLOSED, Stage.ABANDONED: ChannelPhase.FAILED}.get(
+        channel.stage, ChannelPhase.PENDING
+    )
 
 
-def _ended(note: Note, phase: Phase) -> HostedChannel:
+def _ended(note: Note, phase: ChannelPhase) -> HostedChannel:
     return HostedChannel(
         *(note.channel, note.peer),
         sats=note.sats,
@@ -130,7 +126,7 @@ def _ended(note: Note, phase: Phase) -> HostedChannel:
         address=note.address,
         funding=note.funding,
         view=note.view,
-        trouble=_failure(note) if phase is Phase.FAILED else None,
+        trouble=_failure(note) if phase is ChannelPhase.FAILED else None,
     )
 
 
@@ -165,23 +161,25 @@ def _failure(note: Note) -> Refused:
     return shown(Refusal(Trouble.EXPIRED, "the funding transaction never confirmed"))
 
 
-def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]) -> Refused | None:
+def _trouble(workers: ChannelWorkers, phase: ChannelPhase, uncovered: Collection[bytes]) -> Refused | None:
     hosted = workers.hosted
-    if phase is Phase.FAILED:
+    if phase is ChannelPhase.FAILED:
         return _failure(hosted.note)
-    if phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}:
+    if phase in {ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING}:
         is_stalled = hosted.wallet.context.is_settled and not hosted.wallet.log.is_working
         return shown(hosted.wallet.log.obstacle()) if is_stalled and hosted.wallet.log.leads else None
-    if phase is Phase.CLOSED:
+    if phase is ChannelPhase.CLOSED:
         return None
     if hosted.note.view is not None and hosted.note.view.is_wrong_coin:
         return shown(_WRONG_COIN)
     if hosted.is_outdated and hosted.needs_peer:
         return shown(Refusal(STATE_OLD, *PROVEN))
-    if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
+    if hosted.is_exiting or phase is ChannelPhase.FORCE_CLOSING:
         is_unpublished = hosted.note.exit_tx and not hosted.published
         refusal = workers.publish.trouble if is_unpublished else None
-        refusal = refusal or (chain_trouble(hosted) if phase is Phase.FORCE_CLOSING else workers.exit.trouble)
+        refusal = refusal or (
+            chain_trouble(hosted) if phase is ChannelPhase.FORCE_CLOSING else workers.exit.trouble
+        )
         return None if refusal is None else shown(refusal)
     at_ms, now_ms = hosted.troubled_at_ms, hosted.wallet.context.now_ms
     is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
@@ -191,7 +189,9 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
     return hosted.note.trouble if refusal is None else shown(refusal)
 
 
-def lasting_trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
+def lasting_trouble(
+    workers: ChannelWorkers, phase: ChannelPhase, uncovered: Collection[bytes]
+) -> Refusal | None:
     """Return what hinders a channel that has commitments, whatever became of the last request for it."""
     hosted = workers.hosted
     return (
@@ -233,7 +233,7 @@ def _above_cap(hosted: Hosted) -> Refusal | None:
     return Refusal(Trouble.FEE_CAP, f"{refusal.reason}, so the channel waits for a lower rate")
 
 
-def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
+def _advice(hosted: Hosted, phase: ChannelPhase, uncovered: Collection[bytes]) -> Refusal | None:
     channel, reason = hosted.channel, hosted.reason_to_close
     if reason is not None:
         tag = Tag.BOOK_USED_UP if reason is Reason.BOOK_LOW else Trouble.MUST_CLOSE
@@ -242,7 +242,7 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
         return Refusal(tag, f"the channel must close because {reason}", f"close it, if need be {WITH_FORCE}")
     if channel.must_close:
         return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON, MUST_CLOSE_ADVICE)
-    if phase is Phase.CLOSING:
+    if phase is ChannelPhase.CLOSING:
         return None
     if not hosted.has_book:
         return Refusal(

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.protocol.ability import BRIEF_S, Condition
+from cluster.features.channels.protocol.ability import BRIEF_S
+from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.values import Value
 
 STEADY_MS = 120_000
 """How long a stuck channel must be ready to count as mended. Many are ready briefly after each reconnection."""
 
-_OWN_CLOCK = (Condition.OPENING, Condition.CLOSING, Condition.ENDED)
+_OWN_CLOCK = (ChannelCondition.OPENING, ChannelCondition.CLOSING, ChannelCondition.ENDED)
 _MAX_U32 = 2**32 - 1
 
 
@@ -30,9 +31,9 @@ class Timeline:
         self._brief: dict[bytes, _Since] = {}
         self._ready_at_ms: dict[bytes, int] = {}
 
-    def follow(self, key: bytes, condition: Condition) -> None:
+    def follow(self, key: bytes, condition: ChannelCondition) -> None:
         """Take note of a channel's condition now."""
-        if condition is Condition.READY:
+        if condition is ChannelCondition.READY:
             self._end_wait(key)
         else:
             self._wait(key, condition.value if condition in _OWN_CLOCK else "")

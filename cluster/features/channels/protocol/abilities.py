@@ -11,16 +11,16 @@ from cluster.features.channels.protocol.ability import (
     LONG_S,
     UNCOVERED_MSAT,
     Ability,
-    Condition,
     Hindrance,
     Limit,
     ability_of,
 )
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
 from cluster.features.channels.protocol.receivable import Receivable
-from cluster.features.channels.protocol.requests import AGAINST_FORCE, HostedChannel, Phase, Status
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, HostedChannel, Status
+from cluster.protocol.requests.channel_results import ChannelCondition, ChannelPhase
 
-ENDING = (Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED)
+ENDING = (ChannelPhase.CLOSING, ChannelPhase.FORCE_CLOSING, ChannelPhase.CLOSED)
 
 NO_COINS_TAG = "channel-no-coins"
 
@@ -32,14 +32,14 @@ _HALTING_TAGS = {
     "channel-no-book",
     "channel-fee-cap",
 }
-_ABSENT = (Condition.PEER_AWAY, Condition.MEMBERS_ASLEEP)
-_INTERRUPTED = (*_ABSENT, Condition.NOT_RESUMED, Condition.HALTED)
+_ABSENT = (ChannelCondition.PEER_AWAY, ChannelCondition.MEMBERS_ASLEEP)
+_INTERRUPTED = (*_ABSENT, ChannelCondition.NOT_RESUMED, ChannelCondition.HALTED)
 _UNROUTED = (Limit.NO_HINT, Limit.DISABLED)
 _STOPS_RECEIVING = (Limit.DISK_LOW, Limit.HIGH_FEE)
 _MAX_TEXT_CHARS = 500
 
 _NO_CHANNEL = Hindrance(
-    Condition.ENDED, "the wallet has no open channel", "see `assent pages hold-a-channel`"
+    ChannelCondition.ENDED, "the wallet has no open channel", "see `assent pages hold-a-channel`"
 )
 _NO_COINS = Hindrance(
     Limit.TOO_FEW_COINS,
@@ -47,12 +47,12 @@ _NO_COINS = Hindrance(
     "send the channel wallet the coin that `assent channel list` names, and let it confirm",
 )
 _NO_ROOM = Hindrance(
-    Condition.READY,
+    ChannelCondition.READY,
     "the peers have no more to send",
     "move funds out with `assent channel loop-out`, or see `assent pages get-inbound-liquidity`",
 )
 _PEER_LIMITS = Hindrance(
-    Condition.READY,
+    ChannelCondition.READY,
     "the peers have no more to send, or allow no larger payment",
     "ask the peer's owner about its limits on HTLCs, or see `assent pages get-inbound-liquidity`",
 )
@@ -91,7 +91,7 @@ def receivable_of(abilities: Collection[Ability]) -> Receivable:
 
 
 def _main_limit(abilities: Collection[Ability]) -> Hindrance:
-    ready = [each for each in abilities if each.condition is Condition.READY]
+    ready = [each for each in abilities if each.condition is ChannelCondition.READY]
     limits = [
         *(each.hindrances[0] for each in abilities if each.hindrances and each.condition in _INTERRUPTED),
         *(it for each in ready for it in each.hindrances if it.code in _UNROUTED),
@@ -118,12 +118,12 @@ def worth_hinting(abilities: Mapping[bytes, Ability], msat: int) -> list[bytes]:
         is_brief = ability.stuck_s < BRIEF_S and not ability.is_stuck
         if ability.condition in _ABSENT or ability.is_resuming:
             return is_brief or not has_choice
-        if ability.condition in (Condition.NOT_RESUMED, Condition.HALTED) and not has_choice:
+        if ability.condition in (ChannelCondition.NOT_RESUMED, ChannelCondition.HALTED) and not has_choice:
             return not ability.is_stuck
-        return is_brief and ability.condition in (Condition.READY, Condition.NOT_RESUMED)
+        return is_brief and ability.condition in (ChannelCondition.READY, ChannelCondition.NOT_RESUMED)
 
     def rank(key: bytes) -> tuple[bool, int]:
-        return abilities[key].condition is not Condition.READY, -abilities[key].inbound_msat
+        return abilities[key].condition is not ChannelCondition.READY, -abilities[key].inbound_msat
 
     return sorted((key for key, each in abilities.items() if is_worth(each)), key=rank)
 

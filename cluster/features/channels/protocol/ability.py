@@ -12,6 +12,7 @@ from cluster.errors import one_line
 from cluster.features.channels.protocol.channel_facts import ChannelFacts, Forwarding
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, UNLESS_RESTORED
+from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.log import capacity, fee_rates, queries
 from lightning.log.book_life import book_outlook
 from lightning.log.closing_duty import RENEW
@@ -31,19 +32,6 @@ SLOW_CLOSE_BLOCKS = 144
 """The same for a close that nothing is known to hinder."""
 
 
-class Condition(StrEnum):
-    """`READY`, or the main reason why a channel carries no payments now."""
-
-    READY = "ready"
-    OPENING = "opening"
-    PEER_AWAY = "peer-away"
-    NOT_RESUMED = "not-resumed"
-    HALTED = "halted"
-    MEMBERS_ASLEEP = "members-asleep"
-    CLOSING = "closing"
-    ENDED = "ended"
-
-
 class Limit(StrEnum):
     """What can hinder a channel in any condition."""
 
@@ -61,7 +49,7 @@ class Limit(StrEnum):
 class Hindrance(Struct, frozen=True):
     """A reason and what helps, both escaped. `tag` is that of the host's trouble, if the words are the host's."""
 
-    code: Condition | Limit
+    code: ChannelCondition | Limit
     why: str
     do: str
     tag: str = ""
@@ -84,7 +72,7 @@ class Ability(Struct, frozen=True):
         room_msat: what the peer can still send in any number of payments.
     """
 
-    condition: Condition
+    condition: ChannelCondition
     hindrances: tuple[Hindrance, ...] = ()
     is_stuck: bool = False
     stuck_s: int = 0
@@ -100,24 +88,27 @@ class Ability(Struct, frozen=True):
 _FORCE = f"close it with `assent channel close ID --force`, {UNLESS_RESTORED}"
 _ASK_PEER = f"if that lasts, ask the peer's owner, or {_FORCE}"
 _WORDS = {
-    Condition.OPENING: ("it is not open yet", "wait until its funding has 6 confirmations"),
-    Condition.PEER_AWAY: (
+    ChannelCondition.OPENING: ("it is not open yet", "wait until its funding has 6 confirmations"),
+    ChannelCondition.PEER_AWAY: (
         "the peer is away, and until it is back the channel can neither send nor receive",
         f"if it has moved, run `assent channel address`, and if it is gone, {_FORCE}",
     ),
-    Condition.NOT_RESUMED: ("the peer is connected, but has not resumed the channel", _ASK_PEER),
-    Condition.HALTED: ("the channel is halted", _ASK_PEER),
-    Condition.MEMBERS_ASLEEP: ("too few members are ready for its updates", "start or unlock the others"),
-    Condition.CLOSING: (
+    ChannelCondition.NOT_RESUMED: ("the peer is connected, but has not resumed the channel", _ASK_PEER),
+    ChannelCondition.HALTED: ("the channel is halted", _ASK_PEER),
+    ChannelCondition.MEMBERS_ASLEEP: (
+        "too few members are ready for its updates",
+        "start or unlock the others",
+    ),
+    ChannelCondition.CLOSING: (
         "the channel takes no payments, and its close is not confirmed",
         "wait, or see `assent channel close --help` for a higher fee",
     ),
 }
 _WAIT = "wait a moment, and if it lasts, ask the peer's owner"
 _AT_FIRST = {
-    Condition.PEER_AWAY: "wait for it, or if it has moved, run `assent channel address`",
-    Condition.NOT_RESUMED: _WAIT,
-    Condition.HALTED: _WAIT,
+    ChannelCondition.PEER_AWAY: "wait for it, or if it has moved, run `assent channel address`",
+    ChannelCondition.NOT_RESUMED: _WAIT,
+    ChannelCondition.HALTED: _WAIT,
 }
 """The advice until a fault has lasted. Most end within seconds, and a forced close cannot be undone."""
 
@@ -145,19 +136,19 @@ _FROZEN = Hindrance(
 def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
     """Return what a certified channel can do now."""
     condition = condition_of(channel, facts)
-    if condition is Condition.ENDED:
+    if condition is ChannelCondition.ENDED:
         return Ability(condition)
     main = _main_hindrance(condition, facts)
     hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts, tip))
-    if condition is Condition.READY and facts.no_room is not None:
+    if condition is ChannelCondition.READY and facts.no_room is not None:
         return Ability(condition, (_told(Limit.DISK_LOW, facts.no_room), *hindrances))
-    if condition is Condition.READY:
+    if condition is ChannelCondition.READY:
         return _with_amounts(Ability(condition, hindrances), channel, facts)
     if main is None:
         return Ability(condition, hindrances)
     seconds, blocks = facts.lately or (facts.stuck_s, facts.stuck_blocks)
-    is_resuming = condition is Condition.NOT_RESUMED and seconds < BRIEF_S and blocks < LONG_BLOCKS
-    if condition is Condition.NOT_RESUMED or facts.stuck_blocks >= SLOW_CLOSE_BLOCKS:
+    is_resuming = condition is ChannelCondition.NOT_RESUMED and seconds < BRIEF_S and blocks < LONG_BLOCKS
+    if condition is ChannelCondition.NOT_RESUMED or facts.stuck_blocks >= SLOW_CLOSE_BLOCKS:
         seconds, blocks = facts.stuck_s, facts.stuck_blocks
     return Ability(condition, hindrances, _is_long(seconds, blocks), seconds, is_resuming=is_resuming)
 
@@ -166,19 +157,19 @@ def _is_long(seconds: int, blocks: int) -> bool:
     return seconds >= LONG_S or blocks >= LONG_BLOCKS
 
 
-def condition_of(channel: Channel, facts: ChannelFacts) -> Condition:
+def condition_of(channel: Channel, facts: ChannelFacts) -> ChannelCondition:
     """Return only the condition of `ability_of`, which is cheap enough for every entry of the log."""
     reasons = (
-        (facts.is_spent or channel.stage in (Stage.CLOSED, Stage.ABANDONED), Condition.ENDED),
-        (facts.is_ending, Condition.CLOSING),
-        (channel.stage is not Stage.FUNDED, Condition.OPENING),
-        (not queries.is_usable(channel), Condition.CLOSING),
-        (facts.is_halted, Condition.HALTED),
-        (facts.lacks_members, Condition.MEMBERS_ASLEEP),
-        (not facts.is_connected, Condition.PEER_AWAY),
-        (not facts.is_resumed, Condition.NOT_RESUMED),
+        (facts.is_spent or channel.stage in (Stage.CLOSED, Stage.ABANDONED), ChannelCondition.ENDED),
+        (facts.is_ending, ChannelCondition.CLOSING),
+        (channel.stage is not Stage.FUNDED, ChannelCondition.OPENING),
+        (not queries.is_usable(channel), ChannelCondition.CLOSING),
+        (facts.is_halted, ChannelCondition.HALTED),
+        (facts.lacks_members, ChannelCondition.MEMBERS_ASLEEP),
+        (not facts.is_connected, ChannelCondition.PEER_AWAY),
+        (not facts.is_resumed, ChannelCondition.NOT_RESUMED),
     )
-    return next((condition for holds, condition in reasons if holds), Condition.READY)
+    return next((condition for holds, condition in reasons if holds), ChannelCondition.READY)
 
 
 def sending_range_msat(channel: Channel) -> tuple[int, int]:
@@ -228,50 +219,50 @@ def _allowed_msat(channel: Channel, least_msat: int, part_msat: int) -> int:
     return min(most_msat, capacity.dust_cap_msat(channel)) if capacity.is_small(part_msat) else most_msat
 
 
-def _main_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance | None:
+def _main_hindrance(condition: ChannelCondition, facts: ChannelFacts) -> Hindrance | None:
     """Return None if the channel is ready, or opens or closes as it should."""
-    if condition is Condition.READY:
+    if condition is ChannelCondition.READY:
         return None
     is_only_disk = facts.silence == facts.no_room and facts.cause in (None, facts.no_room)
-    if condition is Condition.MEMBERS_ASLEEP and facts.no_room is not None and is_only_disk:
+    if condition is ChannelCondition.MEMBERS_ASLEEP and facts.no_room is not None and is_only_disk:
         return _told(Limit.DISK_LOW, facts.no_room)
     usual = _usual_hindrance(condition, facts)
     if facts.cause is None:
-        is_timely = condition is Condition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
-        return None if is_timely or condition is Condition.OPENING else usual
+        is_timely = condition is ChannelCondition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
+        return None if is_timely or condition is ChannelCondition.OPENING else usual
     why, do = one_line(facts.cause.why), one_line(facts.cause.advice)
     return Hindrance(condition, why, do or usual.do, one_line(facts.cause.tag))
 
 
-def _usual_hindrance(condition: Condition, facts: ChannelFacts) -> Hindrance:
+def _usual_hindrance(condition: ChannelCondition, facts: ChannelFacts) -> Hindrance:
     why, do = _WORDS[condition]
     has_lasted = _is_long(facts.stuck_s, facts.stuck_blocks)
     return Hindrance(condition, why, do if has_lasted else _AT_FIRST.get(condition, do))
 
 
 def _further_hindrances(
-    channel: Channel, condition: Condition, facts: ChannelFacts, tip: int
+    channel: Channel, condition: ChannelCondition, facts: ChannelFacts, tip: int
 ) -> Iterator[Hindrance]:
     # The advice for an absent peer names a forced close.
     may_force = facts.cause is None or facts.cause.tag not in AGAINST_FORCE
     is_away = not (facts.is_connected or facts.is_peer_untried)
-    if condition in (Condition.HALTED, Condition.MEMBERS_ASLEEP) and is_away and may_force:
-        yield _usual_hindrance(Condition.PEER_AWAY, facts)
-    if condition is Condition.READY and facts.silence is not None and facts.silence != facts.no_room:
-        yield _told(Condition.MEMBERS_ASLEEP, facts.silence)
-    if condition is Condition.READY and facts.few_exits is not None:
+    if condition in (ChannelCondition.HALTED, ChannelCondition.MEMBERS_ASLEEP) and is_away and may_force:
+        yield _usual_hindrance(ChannelCondition.PEER_AWAY, facts)
+    if condition is ChannelCondition.READY and facts.silence is not None and facts.silence != facts.no_room:
+        yield _told(ChannelCondition.MEMBERS_ASLEEP, facts.silence)
+    if condition is ChannelCondition.READY and facts.few_exits is not None:
         yield _told(Limit.TOO_FEW_COINS, facts.few_exits)
-    if condition is Condition.READY and fee_rates.is_high(channel):
+    if condition is ChannelCondition.READY and fee_rates.is_high(channel):
         yield high_fee(channel)
     if facts.reorganised is not None:
         yield _reorganised(*facts.reorganised)
-    if (condition is not Condition.CLOSING or queries.is_book_low(channel)) and (
+    if (condition is not ChannelCondition.CLOSING or queries.is_book_low(channel)) and (
         why := book_outlook(channel, tip, facts.locks_a_day)
     ):
         yield Hindrance(Limit.BOOK_LOW, why, RENEW)
 
 
-def _told(code: Condition | Limit, refused: Refused) -> Hindrance:
+def _told(code: ChannelCondition | Limit, refused: Refused) -> Hindrance:
     return Hindrance(code, one_line(refused.why), one_line(refused.advice))
 
 

@@ -6,7 +6,8 @@ from typing import NamedTuple
 
 from cluster.errors import one_line
 from cluster.features.channels.protocol.books import Taker
-from cluster.features.channels.protocol.requests import Phase, Status
+from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.requests.channel_results import ChannelPhase
 
 BOOK_LOST = "channel-book-lost"
 
@@ -24,7 +25,7 @@ def lost_book(status: Status, peer: bytes | None = None) -> LostBook | None:
     if not theirs or status.acceptance.is_off:
         return None
     last = theirs[-1]
-    if last.phase is not Phase.FAILED or _has_book(status, peer or last.peer):
+    if last.phase is not ChannelPhase.FAILED or _has_book(status, peer or last.peer):
         return None
     reason = "" if last.trouble is None else f" ({one_line(last.trouble.why)})"
     return LostBook(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta
@@ -19,6 +18,7 @@ from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.receivable import Receivable, Sales
 from cluster.features.channels.protocol.reports import BookBits, Dealers
+from cluster.protocol.requests.channel_results import ChannelPhase
 from frost.locks import LOCK_SIZE
 from lightning.book import BookHeader
 from lightning.gossip.loading import Loading
@@ -158,23 +158,6 @@ class Request(Value, frozen=True):
     )
 
 
-class Phase(StrEnum):
-    """Where a channel stands, as the host sees it."""
-
-    NEGOTIATING = "negotiating"
-    NEEDS_FUNDING = "needs-funding"
-    """The peer has accepted, and the client must draft the funding transaction."""
-    PENDING = "pending"
-    """Both first commitments are signed, and the funding coin is not yet 6 blocks deep."""
-    OPEN = "open"
-    CLOSING = "closing"
-    FORCE_CLOSING = "force-closing"
-    """A commitment of either side is published, and our output is not yet in the wallet."""
-    CLOSED = "closed"
-    FAILED = "failed"
-    """It was never funded."""
-
-
 class HostedChannel(Value, frozen=True):
     """The host's unverified account of a channel. `trouble` says why it failed, or why its close does not proceed."""
 
@@ -182,7 +165,7 @@ class HostedChannel(Value, frozen=True):
     peer: Bytes33
     sats: Sats
     we_fund: bool
-    phase: Phase
+    phase: ChannelPhase
     address: Annotated[str, Meta(max_length=262)] = ""
     is_connected: bool = False
     their_keys: Basepoints | None = None

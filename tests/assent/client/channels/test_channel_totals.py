@@ -10,7 +10,8 @@ from worlds import channel_log
 from assent._client.channels.totals import totals_of
 from cluster.features.channels.host.status import _NO_COINS, uncovered_channels
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.features.channels.protocol.requests import HostedChannel, Status
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.queries import receivable_msat
 
 
@@ -33,7 +34,7 @@ def test_only_the_largest_channels_that_the_coins_cover_are_counted(state, cover
     uncovered = uncovered_channels(SimpleNamespace(records=SimpleNamespace(state=state), members=members))
     hosted = tuple(
         HostedChannel(
-            each.id, each.proposal.peer, 1, we_fund=False, phase=Phase.OPEN, is_connected=True,
+            each.id, each.proposal.peer, 1, we_fund=False, phase=ChannelPhase.OPEN, is_connected=True,
             trouble=shown(_NO_COINS) if each.id in uncovered else None,
         )
         for each in state.channels

@@ -11,14 +11,9 @@ from msgspec.structs import replace
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.opening import unreachable
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.ability import (
-    Condition,
-    ability_of,
-    condition_of,
-    high_fee,
-    sending_range_msat,
-)
+from cluster.features.channels.protocol.ability import ability_of, condition_of, high_fee, sending_range_msat
 from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Quote
+from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.invoices import Payable, read_payable
 from lightning.log import fee_rates, queries
 from lightning.log.state import Channel, State
@@ -167,7 +162,10 @@ def _takes_htlcs(wallet: WalletParts, channel: Channel) -> bool:
 
 
 def _stays(hosted: Hosted) -> bool:
-    return condition_of(hosted.channel, hosted.facts) not in (Condition.CLOSING, Condition.ENDED)
+    return condition_of(hosted.channel, hosted.facts) not in (
+        ChannelCondition.CLOSING,
+        ChannelCondition.ENDED,
+    )
 
 
 def hoped_for(wallet: WalletParts, state: State) -> list[FirstHop]:

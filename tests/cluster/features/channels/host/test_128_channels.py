@@ -6,9 +6,9 @@ from worlds.channel_members import HOST, OTHER
 from worlds.many_peers import Many
 
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer import judging
 from cluster.features.channels.signer.batches import MAX_REPLY_BYTES
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.values import MAX_CHANNELS, MAX_HTLCS, encode
 
 
@@ -57,4 +57,4 @@ def test_a_full_wallet_pays_catches_up_its_sleepers_and_exits_without_its_host(m
     for name in ("node5", "node6", OTHER):
         world.restart(name)
     assert world.close(force=True, to=OTHER).refused is None
-    assert world.finish(OTHER).phase is Phase.CLOSED
+    assert world.finish(OTHER).phase is ChannelPhase.CLOSED

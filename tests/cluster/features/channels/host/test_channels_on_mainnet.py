@@ -13,8 +13,8 @@ from worlds.oracles import chain_section
 from assent._client.channels.books import needs_book
 from assent._client.channels.mainnet import check_book, check_dealer, check_opening
 from assent._device.checks.checklist import _open_drill
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer.addresses import Listening
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.state import Stage
 from lightning.values import Refusal
 from lightning.wire import messages as wire
@@ -34,7 +34,7 @@ def link_of(world):
 def refusal(world, sats=SATS):
     """Return why an opening fails. It must use up no book."""
     books = world.status().books
-    trouble = world.request_open(sats).refused or world.wait_for(Phase.FAILED).trouble
+    trouble = world.request_open(sats).refused or world.wait_for(ChannelPhase.FAILED).trouble
     assert world.status().books == books and not world.status().state.used_ids
     return trouble
 
@@ -71,7 +71,7 @@ def test_a_peer_s_channel_closes_together_after_the_cap_is_lowered():
     world = MainnetCluster().cap(SATS).linked().accept()
     world.edit_policy(CAP, "  total: 1sat\n")
     world.close()
-    assert world.finish().phase is Phase.CLOSED and world.balance_sats() > sum(COINS_SATS) + 290_000
+    assert world.finish().phase is ChannelPhase.CLOSED and world.balance_sats() > sum(COINS_SATS) + 290_000
 
 
 def test_a_channel_that_was_closed_by_force_counts_against_the_cap_until_its_coins_are_back():

@@ -8,7 +8,7 @@ from worlds.channels import Cluster
 
 from assent._client.channels.health import health_of
 from cluster.features.channels.host import close_status, closing
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.bolt3.closing import build
 from lightning.terms import Limits
 from lightning.wire import messages as wire
@@ -130,7 +130,7 @@ def test_a_peer_that_repeats_its_nonce_is_not_asked_to_sign_with_it_again():
 def test_a_shutdown_without_an_offer_is_a_finding_and_never_costs_a_fee_unasked():
     cluster = opened()
     cluster.peer.shut_down()
-    assert cluster.wait_for(Phase.CLOSING).trouble is None
+    assert cluster.wait_for(ChannelPhase.CLOSING).trouble is None
     assert cluster.wait_for(lambda shown: shown.trouble).trouble.tag == "close-no-offer"
     cluster.mine(3_000)
     cluster.run(ms=3_000)
@@ -140,13 +140,13 @@ def test_a_shutdown_without_an_offer_is_a_finding_and_never_costs_a_fee_unasked(
     ]
     assert "--force" not in str(finding) and not offers(cluster) and not cluster.blocks.mempool
     cluster.close()
-    assert cluster.finish().phase is Phase.CLOSED
+    assert cluster.finish().phase is ChannelPhase.CLOSED
 
 
 def test_a_restart_does_not_hide_for_long_that_the_peer_offers_nothing(monkeypatch):
     monkeypatch.setattr(close_status, "NO_OFFER_MS", 600_000)
     cluster = opened()
     cluster.peer.shut_down()
-    cluster.wait_for(Phase.CLOSING)
+    cluster.wait_for(ChannelPhase.CLOSING)
     cluster.restart(HOST)
     cluster.wait_for(lambda shown: shown.trouble and shown.trouble.tag == "close-no-offer", ms=40_000)

@@ -12,8 +12,8 @@ from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.feature import CHANNEL_KEYGEN
 from cluster.features.channels.host.records import Note, store
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer import keygen as channel_keygen
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.wallets import channel_shape
 
 
@@ -67,7 +67,7 @@ def shut_down():
     cluster = Cluster().accept()
     cluster.peer.offers_close = False
     cluster.peer.shut_down()
-    cluster.wait_for(Phase.CLOSING)
+    cluster.wait_for(ChannelPhase.CLOSING)
     cluster.run(ms=1_000)
     return cluster
 

@@ -8,7 +8,7 @@ from worlds.channels import Cluster
 
 from cluster.features.channels.host.paying.sending import MAX_ROUNDS
 from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.state import Add
 from lightning.views import Ending
 from lightning.wire import messages as wire
@@ -123,7 +123,7 @@ def test_a_close_waits_for_open_htlcs_and_takes_no_new_ones(who):
     cluster.peer.release()
     assert cluster.settle_orders(order)[0].preimage == preimage
     cluster.wait(lambda: cluster.peer.closes)
-    assert cluster.finish().view.ending is Ending.MUTUAL and cluster.shown().phase is Phase.CLOSED
+    assert cluster.finish().view.ending is Ending.MUTUAL and cluster.shown().phase is ChannelPhase.CLOSED
 
 
 def expiries(cluster):

@@ -14,8 +14,8 @@ from cluster.features.channels.host import fee_following
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.abilities import abilities_of
-from cluster.features.channels.protocol.ability import Condition
 from cluster.features.channels.protocol.payments import AskQuote, PayInvoices
+from cluster.protocol.requests.channel_results import ChannelCondition
 from cluster.signer.node.owner_commands import Freeze
 from lightning.log import fee_rates
 from lightning.log.state import SetFee
@@ -124,7 +124,7 @@ def test_above_the_cap_the_host_says_why_and_accepts_no_htlc_that_it_could_not_s
     world.wait(lambda: world.hosted().parts.log.is_working)
     world.connect()
     world.wait_for(lambda shown: shown.trouble and shown.trouble.tag == Trouble.FEE_CAP)
-    assert (ability(world).condition, ability(world).receivable_msat) == (Condition.HALTED, 0)
+    assert (ability(world).condition, ability(world).receivable_msat) == (ChannelCondition.HALTED, 0)
     assert "141,100 sat" in ability(world).hindrances[0].why
     world.peer.set_fee(20 * SAT_VB)
     reaches(world, 20)

@@ -17,9 +17,9 @@ from cluster.features.channels.protocol.handover import (
 )
 from cluster.features.channels.protocol.orders import NOT_READY, Done, Judged, Propose
 from cluster.features.channels.protocol.payment_orders import AskLapsed, AskPayment
-from cluster.features.channels.protocol.requests import Phase
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.kinds import Request
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.wallets.origin import as_in
 from cluster.signer.node.members.dealing import Hold
@@ -63,7 +63,7 @@ def test_the_channel_pays_and_closes_with_the_newcomer_in_the_quorum():
     assert all(member.is_awake for member in listed(cluster))
     assert pays_both_ways(without(cluster, "node3", "node0"))
     cluster.close()
-    assert cluster.finish().phase is Phase.CLOSED
+    assert cluster.finish().phase is ChannelPhase.CLOSED
 
 
 def test_new_members_acknowledge_only_with_the_retirements_and_the_old_htlc_outputs():
@@ -193,7 +193,7 @@ def test_a_sleeper_a_new_coordinator_and_a_client_follow_two_changes():
 def test_a_lost_member_is_replaced_and_the_new_shares_close_by_force():
     cluster = without(Changing(3, 4).open().replace("node3", way=Exit.LOST), "node0")
     cluster.close(force=True)
-    assert cluster.finish().phase is Phase.CLOSED
+    assert cluster.finish().phase is ChannelPhase.CLOSED
 
 
 @MORE

@@ -10,7 +10,7 @@ from worlds.nested import fresh
 from cluster.features.channels.protocol import orders, signing_orders
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from curve import Point
 from lightning.log.certificates import sign_ack, vouches
 from lightning.log.state import State
@@ -137,6 +137,6 @@ def test_one_members_report_changes_no_figure(figure):
     )
     cluster.run(ms=12_000)
     assert cluster.hosted().parts.members.reports()[0].tip == figure
-    assert cluster.status() == before and cluster.shown().phase is Phase.OPEN
+    assert cluster.status() == before and cluster.shown().phase is ChannelPhase.OPEN
     cluster.exchange()
     assert not cluster.blocks.mempool

@@ -10,7 +10,8 @@ from worlds.nested import quorums
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.proposals import free_closing_index
-from cluster.features.channels.protocol.requests import CancelChannel, Phase
+from cluster.features.channels.protocol.requests import CancelChannel
+from cluster.protocol.requests.channel_results import ChannelPhase
 from frost.locks import opening, unlock
 from lightning.book import Purpose, lock_label
 from lightning.log.state import Stage
@@ -54,7 +55,7 @@ def test_the_channel_is_ready_only_after_six_blocks():
     cluster.mine(5)
     cluster.peer.confirm()
     cluster.run(ms=10_000)
-    assert cluster.shown().phase is Phase.PENDING and not heard(cluster, wire.ChannelReady)
+    assert cluster.shown().phase is ChannelPhase.PENDING and not heard(cluster, wire.ChannelReady)
     cluster.mine()
     cluster.wait(lambda: heard(cluster, wire.ChannelReady))
     assert cluster.channel.stage is Stage.FUNDED
@@ -128,7 +129,7 @@ def test_the_peers_forced_close_is_swept_and_the_channel_stays_listed_without_it
     cluster.wait(lambda: not cluster.hosted().parts.records.state.channels)
     cluster.snapshot(HOST)
     cluster.restart(HOST)
-    assert cluster.shown().phase is Phase.CLOSED and not cluster.books
+    assert cluster.shown().phase is ChannelPhase.CLOSED and not cluster.books
 
 
 @pytest.mark.parametrize(
@@ -163,7 +164,7 @@ def test_a_cancelled_channel_is_abandoned_and_its_funding_never_signed():
     cluster = Cluster()
     psbt = cluster.begin()
     assert cluster.ask(CancelChannel(cluster.channel_id)).refused is None
-    assert cluster.wait_for(Phase.FAILED).trouble.tag == "channel-cancelled"
+    assert cluster.wait_for(ChannelPhase.FAILED).trouble.tag == "channel-cancelled"
     view = cluster.request(cluster.wallet, psbt)
     assert not cluster.run(lambda: view.final, ms=10_000)
 
@@ -173,7 +174,7 @@ def test_a_channel_whose_funding_is_signed_cannot_be_cancelled():
     cluster.pay(cluster.begin())
     cluster.ask(CancelChannel(cluster.channel_id))
     shown = cluster.wait_for(lambda shown: shown.trouble)
-    assert shown.phase is Phase.PENDING and shown.trouble.tag.startswith("policy-")
+    assert shown.phase is ChannelPhase.PENDING and shown.trouble.tag.startswith("policy-")
     assert cluster.confirm().shown().trouble is None
 
 

@@ -13,9 +13,9 @@ from worlds.controlled import call
 from assent._client.channels.health import health_of
 from cluster.admin.requests import FreezeWallet
 from cluster.features.channels.protocol import payment_orders
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer.own_closes import ASLEEP_MS, BOOK_LOW, CLOSING
 from cluster.protocol.records.table import note
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.signer.judge.profiles import Texts
 from lightning.log import closing_duty
 from lightning.log.book_life import book_warning
@@ -73,7 +73,7 @@ def test_a_low_book_warns_and_then_closes_with_the_peer_once_its_htlcs_have_ende
     use_locks_until(cluster, 288)
     assert told(cluster) == [BOOK_LOW] and "about 16 more payments" in book_warning(cluster.channel, 0)
     use_locks_until(cluster, 257)
-    assert cluster.shown().phase is Phase.OPEN
+    assert cluster.shown().phase is ChannelPhase.OPEN
     cluster.exchange()
     assert cluster.finish().view.ending is Ending.MUTUAL and told(cluster) == [BOOK_LOW, CLOSING]
     assert cluster.balance_sats() == before_sats + 300_000 - 616

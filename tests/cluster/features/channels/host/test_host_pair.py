@@ -9,7 +9,7 @@ from worlds.nested import number, scalar
 from worlds.unstored import sign
 
 from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.node_key import NodeKey
 from lightning.views import Ending
 from lightning.wire.features import OUR_FEATURES
@@ -60,7 +60,7 @@ def pay(pair, payer, payee, msat):
 def test_two_clusters_pay_each_other():
     pair = Pair().open()
     other = pair.other
-    other.wait_for(Phase.OPEN)
+    other.wait_for(ChannelPhase.OPEN)
     pay(pair, pair, other, 20_000_001)
     pay(pair, other, pair, 4_000_002)
     pair.run(ms=500)
@@ -71,7 +71,7 @@ def test_two_clusters_pay_each_other():
 
 def test_our_payer_brings_the_metadata_of_an_unstored_invoice():
     pair = Pair().open()
-    pair.other.wait_for(Phase.OPEN)
+    pair.other.wait_for(ChannelPhase.OPEN)
     payment_id, request = pair.order(sign(pair.other)[0].text)
     pair.ask_news(PayInvoices((request,)))
     pair.wait(lambda: payment_id in pair.ends)
@@ -81,11 +81,11 @@ def test_our_payer_brings_the_metadata_of_an_unstored_invoice():
 @pytest.mark.parametrize("force", [False, True])
 def test_two_clusters_open_reconnect_and_close(force):
     pair = Pair().open()
-    assert pair.other.wait_for(Phase.OPEN).sats == pair.shown().sats
+    assert pair.other.wait_for(ChannelPhase.OPEN).sats == pair.shown().sats
     pair.run(ms=1_000)
     pair.cut()
     pair.run(ms=3_000)
     pair.close(force=force)
     assert pair.finish().view.ending is (Ending.OURS if force else Ending.MUTUAL)
-    assert pair.other.wait_for(Phase.CLOSED).view.ending is (Ending.THEIRS if force else Ending.MUTUAL)
+    assert pair.other.wait_for(ChannelPhase.CLOSED).view.ending is (Ending.THEIRS if force else Ending.MUTUAL)
     assert sum(COINS_SATS) - 10_000 < pair.balance_sats() < pair.other.balance_sats() == sum(COINS_SATS)

@@ -10,7 +10,7 @@ from worlds.channels import COINS_SATS, Cluster
 from worlds.wire import rough
 
 from cluster.features.channels.protocol.orders import Propose
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.views import Ending
 from lightning.wire import messages as wire
 
@@ -61,7 +61,9 @@ def test_a_restart_at_any_message_loses_nothing(we_fund, victim, at):
     cluster.on_message = restart_once
     if not try_to_open(cluster, we_fund):
         assert len(seen) > at and cluster.balance_sats() == BEFORE_SATS
-        assert all(shown.trouble or shown.phase is Phase.PENDING for shown in cluster.status().channels)
+        assert all(
+            shown.trouble or shown.phase is ChannelPhase.PENDING for shown in cluster.status().channels
+        )
         cluster.peer.forget()
         cluster.run(ms=5_000)
         assert try_to_open(cluster, we_fund)

@@ -7,7 +7,7 @@ from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster, under_rules_3
 
 from cluster.features.channels.protocol.handover import PastPage
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.steps import Back, Take
 from lightning.views import Ending
 
@@ -80,7 +80,7 @@ def test_where_all_members_are_needed_the_channels_close_with_the_peer_and_new_o
     assert "new ones can be opened" in next(
         n.text for n in cluster.seats["node2"].told if n.code == "channel-back"
     )
-    shown = cluster.wait_for(Phase.CLOSING)
+    shown = cluster.wait_for(ChannelPhase.CLOSING)
     assert "closes by itself because a member was restored" in shown.trouble.reason
     assert cluster.finish().view.ending is Ending.MUTUAL
     assert cluster.balance_sats() > before_sats + 299_000

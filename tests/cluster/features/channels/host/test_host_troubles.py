@@ -21,11 +21,11 @@ from cluster.features.channels.protocol.requests import (
     CloseChannel,
     FundChannel,
     OpenChannel,
-    Phase,
 )
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.values import encode
 from lightning.wire import messages as wire
 from lightning.wire.features import OUR_FEATURES, feature_vector
@@ -33,7 +33,7 @@ from lightning.wire.features import OUR_FEATURES, feature_vector
 
 def failure(cluster, sats=SATS):
     assert cluster.request_open(sats).refused is None
-    return cluster.wait_for(Phase.FAILED).trouble
+    return cluster.wait_for(ChannelPhase.FAILED).trouble
 
 
 def is_untouched(cluster):
@@ -119,14 +119,14 @@ def test_malformed_and_misplaced_requests_are_refused_and_repeats_change_nothing
         assert cluster.ask(replace(good, **bad)).refused.tag == "channel-request"
     assert cluster.ask(CloseChannel(fresh(), True)).refused.tag == "channel-unknown"
     cluster.request_open()
-    _, unsigned_tx = cluster.draft(cluster.wait_for(Phase.NEEDS_FUNDING))
+    _, unsigned_tx = cluster.draft(cluster.wait_for(ChannelPhase.NEEDS_FUNDING))
     assert cluster.close(force=True).refused.tag == "channel-phase"
     for wrong in (b"", unsigned_tx.replace(SATS.to_bytes(8, "little"), (SATS + 1).to_bytes(8, "little"))):
         assert cluster.ask(FundChannel(cluster.channel_id, wrong)).refused.tag.startswith("policy-onchain")
     for _ in range(3):
         assert cluster.ask(good, cluster.channel_id).refused is None
         assert cluster.ask(FundChannel(cluster.channel_id, unsigned_tx)).refused is None
-        cluster.wait_for(Phase.PENDING)
+        cluster.wait_for(ChannelPhase.PENDING)
     assert cluster.close().refused.tag == "channel-phase"
     assert len(cluster.status().channels) == 1 and cluster.status().state.height == 4
 
@@ -134,13 +134,13 @@ def test_malformed_and_misplaced_requests_are_refused_and_repeats_change_nothing
 def test_an_opening_ends_when_it_is_cancelled_or_the_client_is_gone():
     cluster = Cluster(books=2)
     cluster.request_open()
-    cluster.wait_for(Phase.NEEDS_FUNDING)
+    cluster.wait_for(ChannelPhase.NEEDS_FUNDING)
     cluster.ask(CancelChannel(cluster.channel_id))
-    assert cluster.wait_for(Phase.FAILED).trouble.tag == "channel-cancelled"
+    assert cluster.wait_for(ChannelPhase.FAILED).trouble.tag == "channel-cancelled"
     cluster.request_open()
-    cluster.wait_for(Phase.NEEDS_FUNDING)
+    cluster.wait_for(ChannelPhase.NEEDS_FUNDING)
     cluster.now = replace(cluster.now, wall_ms=cluster.now.wall_ms + 601_000)
-    assert cluster.wait_for(Phase.FAILED).trouble.tag == "channel-expired"
+    assert cluster.wait_for(ChannelPhase.FAILED).trouble.tag == "channel-expired"
 
 
 def test_a_close_that_members_refuse_sends_no_shutdown():
@@ -148,7 +148,7 @@ def test_a_close_that_members_refuse_sends_no_shutdown():
     assert cluster.close(fee_sats=SATS).refused.tag == "policy-mutual-fee-range"
     cluster.close(fee_sats=20_001)
     shown = cluster.wait_for(lambda shown: shown.trouble)
-    assert shown.phase is Phase.OPEN and shown.trouble.tag.startswith("policy-")
+    assert shown.phase is ChannelPhase.OPEN and shown.trouble.tag.startswith("policy-")
     assert not any(isinstance(message, wire.Shutdown) for message in cluster.peer.heard)
 
 
@@ -238,11 +238,11 @@ def test_a_failing_peer_never_makes_us_close_and_the_owner_still_can(misdeed, ta
     misdeed(cluster.peer)
     cluster.run(ms=20_000)
     shown = cluster.shown()
-    assert (shown.phase, shown.trouble.tag) == (Phase.OPEN, tag)
+    assert (shown.phase, shown.trouble.tag) == (ChannelPhase.OPEN, tag)
     assert cluster.status().state == before and not cluster.blocks.mempool
     assert not any(isinstance(message, wire.Error) for message in cluster.peer.heard)
     cluster.close(force=True)
-    cluster.wait_for(Phase.FORCE_CLOSING)
+    cluster.wait_for(ChannelPhase.FORCE_CLOSING)
 
 
 def test_strangers_get_few_connections_few_messages_and_little_time(monkeypatch):
@@ -271,9 +271,9 @@ def test_ended_channels_stay_listed_within_a_bound_and_funded_ones_longest():
     records, peer = HostRecords(), bytes(33)
     live, closed = (
         Note(fresh(), peer, 1, True),
-        Note(fresh(), peer, 1, True, funding=(fresh(), 0), ended=Phase.CLOSED),
+        Note(fresh(), peer, 1, True, funding=(fresh(), 0), ended=ChannelPhase.CLOSED),
     )
-    failed = [Note(fresh(), peer, 1, True, ended=Phase.FAILED) for _ in range(MAX_SHOWN + 70)]
+    failed = [Note(fresh(), peer, 1, True, ended=ChannelPhase.FAILED) for _ in range(MAX_SHOWN + 70)]
     for note in (live, closed, *failed):
         records.apply(encode(Stored(note)))
     assert list(records.notes.values()) == [live, closed, *failed[2 - MAX_SHOWN :]]

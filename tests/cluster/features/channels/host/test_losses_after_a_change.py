@@ -56,6 +56,9 @@ def test_an_empty_list_points_to_recovery_once_too_few_members_have_records(caps
     members = tuple(ChannelMember(f"node{i}", i >= lost, "", i < lost) for i in range(4))
     shape = {"threshold": 3, "must_stay_on": 3, "may_be_hostile": 1, "height": 9, "log_height": 0}
     names = {"wallet": "channels", "node_id": "02", "listens": "", "dealing_key": "key"}
-    print_list(Output(as_json=False), ChannelList(**names, **shape, members=members, books=(), channels=()))
+    print_list(
+        Output(as_json=False),
+        ChannelList(**names, **shape, members=members, books=(), trusted="", channels=()),
+    )
     last = capsys.readouterr().out.splitlines()[-1]
     assert last == "no channels" if lost == 1 else "`assent channel recover`" in last

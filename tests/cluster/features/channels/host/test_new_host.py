@@ -23,7 +23,6 @@ from cluster.features.channels.protocol.hosts import Appointment, AskIdentity, K
 from cluster.features.channels.protocol.orders import Opening, Propose, Refused
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.payments import AskInvoices, OldInvoice, RestoreInvoices
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer.hosts import (
     HOST_ASKED,
     HOST_CHANGED,
@@ -35,6 +34,7 @@ from cluster.features.channels.signer.shared_chain import SharedChain
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.records.channels import ChannelHostRecord
 from cluster.protocol.records.table import note
+from cluster.protocol.requests.channel_results import ChannelPhase
 from curve import Point
 from frost.locks import make_lock
 from lightning.book import Purpose
@@ -131,7 +131,7 @@ def test_a_host_from_its_seed_phrase_gets_the_changed_address_from_the_members()
     assert set(cluster.calls) == {(HOST, "moved.example:1")}
     assert cluster.upload(0).refused is None
     assert cluster.pay_invoice(cluster.peer_invoice(1_000_000)[0]).preimage
-    assert cluster.shown().phase is Phase.OPEN
+    assert cluster.shown().phase is ChannelPhase.OPEN
 
 
 def test_nobody_gets_an_opening_without_t_owners():

@@ -14,7 +14,8 @@ from assent._client.channels.health import health_of
 from assent._client.channels.listing import channel_list
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host import ports
-from cluster.features.channels.protocol.requests import PEER_AHEAD, Phase
+from cluster.features.channels.protocol.requests import PEER_AHEAD
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.revocation import STATE_OLD
 from lightning.wire import messages as wire
 
@@ -177,7 +178,7 @@ def test_a_commitment_that_was_signed_before_the_proof_is_not_broadcast_again():
     cluster.snapshot(cluster.node_names[0])
     cluster.restore(cluster.copy(*cluster.node_names[:2]))
     cluster.run(ms=45_000)
-    assert not cluster.blocks.mempool and cluster.shown().phase is Phase.OPEN
+    assert not cluster.blocks.mempool and cluster.shown().phase is ChannelPhase.OPEN
 
     work, theirs = cluster.member(cluster.node_names[0]).claiming.chain_work(), cluster.peer.commitment_tx()
     trace = cluster.blocks.trace(work.watches[0])

@@ -15,7 +15,7 @@ from cluster.features.channels.host.announcements import MAX_STORED
 from cluster.features.channels.host.offers import OFFER_DECLINED
 from cluster.features.channels.protocol.accepting import MAX_DECLINED, OfferRule
 from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.protocol.requests import Phase
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.wire import messages as wire
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.gossip import NodeAnnouncement
@@ -41,7 +41,7 @@ def test_an_opening_uses_no_book_for_a_silent_peer(monkeypatch):
     cluster.run(ms=peers.QUIET_MS + 1_000)
     cluster.answers_pings = False
     cluster.request_open()
-    assert "ping" in cluster.wait_for(Phase.FAILED).trouble.reason and cluster.status().books
+    assert "ping" in cluster.wait_for(ChannelPhase.FAILED).trouble.reason and cluster.status().books
 
 
 def announce(cluster, port, timestamp, key=None):

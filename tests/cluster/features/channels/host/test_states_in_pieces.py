@@ -11,8 +11,8 @@ from worlds.many_peers import Many
 from cluster.features.channels.protocol import transfer
 from cluster.features.channels.protocol.orders import TOO_MANY, AskExit, Refused
 from cluster.features.channels.protocol.pieces import AskPieces, notice_of
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer import member, outlook
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.log.pieces import head_of
 from lightning.log.steps import Fact, FactKind
 
@@ -100,7 +100,7 @@ def test_another_coordinator_reads_the_log_and_exits_although_members_withhold_p
     world.tamper = lambda i, order, reply: lie(reply) if i != 2 and isinstance(order, AskPieces) else reply
     world.restart(OTHER)
     assert world.close(force=True, to=OTHER).refused is None
-    assert world.finish(OTHER).phase is Phase.CLOSED
+    assert world.finish(OTHER).phase is ChannelPhase.CLOSED
 
 
 def test_an_exit_is_asked_again_if_the_openings_of_other_channels_filled_the_reply():
@@ -110,4 +110,4 @@ def test_an_exit_is_asked_again_if_the_openings_of_other_channels_filled_the_rep
     world.run(ms=1_000)
     assert world.hosted().parts.records.notes[world.channel_id].forcing is not None
     world.tamper = None
-    assert world.finish().phase is Phase.CLOSED
+    assert world.finish().phase is ChannelPhase.CLOSED

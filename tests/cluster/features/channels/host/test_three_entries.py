@@ -15,8 +15,8 @@ from cluster.features.channels.host.log_leader import LAST_WAIT_MS
 from cluster.features.channels.host.outbox import Outbox
 from cluster.features.channels.protocol.handover import AskHandover
 from cluster.features.channels.protocol.orders import CatchUp, Certified, Orders
-from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.protocol.signing_orders import SignCommitment
+from cluster.protocol.requests.channel_results import ChannelPhase
 from lightning.htlc_deadlines import has_revoked_its_htlcs, htlcs_in_flight
 from lightning.log.mutual import is_quiet
 from lightning.values import decode, encode
@@ -137,7 +137,7 @@ def test_a_settled_receipt_keeps_no_coins_from_a_funding():
 def test_a_forced_close_during_the_wait_ends(work):
     cluster = work(Cluster().accept())
     cluster.close(force=True)
-    assert cluster.finish().phase is Phase.CLOSED
+    assert cluster.finish().phase is ChannelPhase.CLOSED
 
 
 @pytest.mark.parametrize("is_host_up", [True, False])
