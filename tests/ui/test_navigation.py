@@ -114,7 +114,7 @@ PHONE_HOME = """Promise.all(
   };
   const phone = { act: async () => ({ alarms: [], wallets: [] }), addEventListener() {} };
   const chores = { every() {}, reset() { resets++; } };
-  const app = { state: { desk: true }, again() {}, has() {}, ask: reply, phone, chores };
+  const app = { state: { desk: true, name: "home" }, again() {}, has() {}, ask: reply, phone, chores };
   app.go = (name, args) => { window.at = { name, args }; };
   const view = () => ({ home, history })[at.name](app, at.args);
   window.draw = async () => (window.drawn = el("div", {}, (await view()).body)).textContent;
