@@ -9,12 +9,12 @@ from contextlib import contextmanager
 from assent._calls import UnlockedKeys, check_seconds, check_type, passphrase_required, with_outcome
 from assent._client.books import holdings
 from assent._client.client_device import reject_viewer
-from assent._client.datadir.records import wallet_of, wallets_of_client
+from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import uses_store
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.session import ClientSession
-from assent._client.syncing.state import KnownWallet, SyncedWallet, only_receives, open_wallet
+from assent._client.syncing.state import KnownWallet, SyncedWallet, named_wallet, only_receives
 from assent._client.syncing.watch import follow_events
 from assent._client.takeover.starting import prepare
 from assent.events import Progress
@@ -70,10 +70,9 @@ class WalletAccess:
 
             if uploader_of(self._datadir).is_outdated():  # a program outlives a takeover on its machine
                 restart_uploader(self._datadir)
-        with with_outcome(), opened(self._datadir, "client") as party:
-            known = KnownWallet.of(wallet_of(wallets_of_client(party), self._wallet.charter.name))
-            with open_wallet(self._progress, self._datadir, known, party) as wallet:
-                yield wallet
+        name = self._wallet.charter.name
+        with with_outcome(), named_wallet(self._progress, self._datadir, name) as (_, wallet):
+            yield wallet
 
     @contextmanager
     def _reading(self, sync: bool, *, needs_chain: bool = True) -> Iterator[SyncedWallet]:

@@ -8,17 +8,14 @@ from msgspec.structs import replace
 
 from assent._client.books.channels import channel_funds
 from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
-from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.syncing.state import KnownWallet, open_wallet
+from assent._client.syncing.state import named_wallet
 from assent.events import ignore
 from assent.phone.reports import short
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS, ChannelsShown, ChannelWalletShown
 from cluster.protocol.requests.channel_results import ChannelPhase, ChannelWallet, ChannelWarning
-from cluster.protocol.requests.wallet_results import ChannelFunds
 
 __all__ = ["channels_shown", "unanswered"]
 
@@ -47,7 +44,8 @@ def _fetch(datadir: DataDir, keys: ConnectionKeys, name: str) -> ChannelWalletSh
         return ChannelWalletShown(name, error.code)
     listed = _fitting(wallet)
     left_out = len(wallet.channels) - len(listed.channels)
-    return ChannelWalletShown(name, None, listed, left_out, _funds(datadir, name))
+    with named_wallet(ignore, datadir, name) as (_, books):
+        return ChannelWalletShown(name, None, listed, left_out, channel_funds(books.ledger))
 
 
 def _fitting(wallet: ChannelWallet) -> ChannelWallet:
@@ -65,10 +63,3 @@ def _fitting(wallet: ChannelWallet) -> ChannelWallet:
 
 def _few(warnings: tuple[ChannelWarning, ...]) -> tuple[ChannelWarning, ...]:
     return tuple(replace(warning, message=short(warning.message)) for warning in warnings[:_MAX_WARNINGS])
-
-
-def _funds(datadir: DataDir, name: str) -> ChannelFunds | None:
-    with opened(datadir, "client") as party:
-        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-        with open_wallet(ignore, datadir, known, party) as wallet:
-            return channel_funds(wallet.ledger)

@@ -89,7 +89,7 @@ def failed(error: ClusterError) -> Failed:
 def shown_payment(wallet: SyncedWallet, device: str, payment_id: bytes) -> PaymentInfo:
     """Return a stored payment as `device` may see it."""
     state = wallet.ledger.state(payment_id)
-    return shown_info(payment_info(wallet, state, state.payments[payment_id]), device)
+    return shown_info(payment_info(wallet.ledger, state, state.payments[payment_id]), device)
 
 
 def shown_info(info: PaymentInfo, device: str) -> PaymentInfo:
@@ -250,4 +250,4 @@ def _earlier(
     ids = [bytes.fromhex(payment_id) for payment_id in sorted(older)]
     state, listed = wallet.ledger.state(*ids), {info.id for info in answer.payments}
     others = [info for info in newest if info.id not in listed]
-    return others + [payment_info(wallet, state, state.payments[id_]) for id_ in ids]
+    return others + [payment_info(wallet.ledger, state, state.payments[id_]) for id_ in ids]

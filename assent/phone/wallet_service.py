@@ -10,12 +10,14 @@ from dataclasses import dataclass, field
 from assent._client.addresses.addresses import hand_out_address
 from assent._client.addresses.lanes import lane_for_newcomer
 from assent._client.datadir.records import wallets_of_client
+from assent._client.members.roster_stores import node_beside
 from assent._client.payments.repeats.other_clients import look_at_other_clients
 from assent._client.session import ClientSession
+from assent._client.status.node_alarms import is_often_brief, worth_telling
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
+from assent.node import Node
 from assent.phone import reports
-from assent.phone.alarms import node_alarms
 from assent.phone.books import BooksParts
 from assent.phone.channels import channels_shown
 from assent.phone.instructions import DeviceInstructions
@@ -25,12 +27,13 @@ from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
+from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
+from cluster.protocol.requests.alarm_payloads import MAX_ALARMS, GetNodeAlarms, NodeAlarm, NodeAlarms
 from cluster.protocol.requests.books_payloads import GetBooks
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import (
@@ -126,7 +129,7 @@ class PhoneWalletService:
         if isinstance(wish, payloads.GetPrice):
             return reports.price(self.datadir)
         if isinstance(wish, GetNodeAlarms):
-            return node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
+            return _node_alarms(self.datadir) if self._may_look(sender) else NodeAlarms(())
         if isinstance(wish, GetChannels):
             may_look = self._may_look(sender)
             return channels_shown(self.datadir, self.keys) if may_look else ChannelsShown(())
@@ -294,6 +297,14 @@ class PhoneWalletService:
             wanted = KnownWallet.of(_entry_of(party, wallet_id))
             with open_wallet(self.progress, self.datadir, wanted, party) as wallet:
                 yield wallet
+
+
+def _node_alarms(client: DataDir) -> NodeAlarms:
+    """Return the lasting alarms of the node beside a client, or none if no such node runs."""
+    node = node_beside(client)
+    raised = Node(node).status().heads.alarms if node and process_at(node.control_socket) else ()
+    lasting = (alarm for alarm in worth_telling(raised) if not is_often_brief(alarm))
+    return NodeAlarms(tuple(NodeAlarm(alarm.code, alarm.about) for alarm in lasting)[:MAX_ALARMS])
 
 
 def _entry_of(party: Party, wallet_id: bytes) -> Proposed:

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 from threading import Lock
+from typing import NamedTuple
 
 from assent._client.addresses.lanes import stored_history
+from assent._client.keeping import NotKept
 from assent._client.members.roster_stores import barred_parties
 from assent._client.retrying import ServiceTrouble
 from assent._client.settings.device_access import record_gateway_access
-from assent._client.store_gate import StoreGate
+from assent._client.store_gate import StoreGate, public_text
 from assent.events import Progress
 from assent.phone.channels import channels_shown
 from assent.phone.instructions import is_cancellation
@@ -22,9 +24,8 @@ from assent.phone.lightning import InvoiceQuestion, answer_dashboard
 from assent.phone.reports import failed
 from assent.phone.store_waits import held_answer
 from assent.phone.wallet_service import PhoneWalletService
-from assent.service.kept_answers import HeldAnswer, once_kept
 from assent.service.tasks import TaskThread
-from cluster.errors import ClusterError, Refused, StateError, UsageError
+from cluster.errors import ClusterError, Refused, StateError, UsageError, Waiting
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
@@ -50,6 +51,41 @@ __all__ = ["DeviceRequests"]
 
 _KEPT_ANSWERS = 8
 """How many answers are kept for the copies of a request that arrive through other coordinators."""
+
+
+class _HeldAnswer(NamedTuple):
+    """A signed answer, and the confirmation that it needs, if any."""
+
+    signed: bytes
+    confirmation: Future[None] | None
+
+
+def _once_kept(answered: Future[_HeldAnswer]) -> Future[bytes]:
+    """Return the future of what is sent. An error goes out unsigned, so the device treats the outcome as unknown."""
+    sent = Future[bytes]()
+
+    def finish(error: BaseException | None) -> None:
+        if isinstance(error, NotKept):
+            # After a StateError, the device looks for the writer at its other coordinators.
+            kind = StateError if error.code in ("not-writer", "log-replaced") else Waiting
+            error = kind(public_text(error), code=error.code)
+        with suppress(InvalidStateError):  # nobody waits any more
+            if error is None:
+                sent.set_result(answered.result().signed)
+            else:
+                sent.set_exception(error)
+
+    def hold(_: object) -> None:
+        if answered.cancelled():
+            return
+        if answered.exception() is None and (confirmation := answered.result().confirmation) is not None:
+            confirmation.add_done_callback(lambda done: finish(done.exception()))
+        else:
+            finish(answered.exception())
+
+    sent.add_done_callback(lambda _: answered.cancel())
+    answered.add_done_callback(hold)
+    return sent
 
 
 class DeviceRequests:
@@ -106,7 +142,7 @@ class DeviceRequests:
         """Queue a device's request, from any thread."""
         thread = self._thread_of({"errand": message.hex()})
         answered = self._submit(partial(self._answer_and_hold, message), thread)
-        return once_kept(answered)
+        return _once_kept(answered)
 
     def deliver(self) -> None:
         """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
@@ -143,14 +179,14 @@ class DeviceRequests:
         with self._tables:
             return self._threads[thread].submit(lambda: self._answer(task))
 
-    def _answer_and_hold(self, message: bytes) -> HeldAnswer:
+    def _answer_and_hold(self, message: bytes) -> _HeldAnswer:
         self._store.check_writer()
         answer = self._answer_once(message)
         if not self._store.is_on:
-            return HeldAnswer(answer, None)
+            return _HeldAnswer(answer, None)
         _, request = read_phone_request(message, self._opened_service().roster)
         result, confirmation = held_answer(self._store, request.wish, own_result(answer))
-        return HeldAnswer(write_result(result, message, self._keys.identity()), confirmation)
+        return _HeldAnswer(write_result(result, message, self._keys.identity()), confirmation)
 
     def _answer_once(self, message: bytes) -> bytes:
         service, digest = self._opened_service(), sha256(message).digest()

@@ -17,10 +17,12 @@ from assent.service.events import (
     HoldChecked,
     LoopOutsChecked,
 )
-from assent.service.start_check import StartCheck
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["StatusBoard"]
+
+_LONGEST_START_CHECK_S = 15.0
+"""Addresses and channels need no chain backend, so they wait no longer than this for a slow one."""
 
 _CHECKED_FOR_S = 120.0
 """How long figures about channels count. A check that works ends every 20 seconds, also without the host."""
@@ -104,3 +106,25 @@ class StatusBoard:
 
     def _of(self, wallet_id: bytes) -> FollowedWallet:
         return self._wallets.get(wallet_id, FollowedWallet())
+
+
+class StartCheck:
+    """Runs until every wallet has looked once, since what one of them finds holds them all."""
+
+    def __init__(self) -> None:
+        self._ends_at = time.monotonic() + _LONGEST_START_CHECK_S
+        self._waiting: set[bytes] | None = None
+
+    def expect(self, wallet_ids: Iterable[bytes]) -> None:
+        """Name the wallets, before their threads start. Only the first call counts."""
+        if self._waiting is None:
+            self._waiting = set(wallet_ids)
+
+    def note_done(self, wallet_id: bytes) -> None:
+        """Note that a wallet has looked, or will not."""
+        if self._waiting is not None:
+            self._waiting.discard(wallet_id)
+
+    def is_running(self) -> bool:
+        """Return True while new addresses and the queue of payments through channels must wait."""
+        return (self._waiting is None or bool(self._waiting)) and time.monotonic() < self._ends_at

@@ -24,7 +24,7 @@ from assent._client.payments.planning.plan import Plan
 from assent._client.payments.repeats.other_clients import look_at_other_clients
 from assent._client.session import ClientSession
 from assent._client.store_gate import StoreGate
-from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
+from assent._client.syncing.state import KnownWallet, SyncedWallet, named_wallet
 from assent._client.takeover.starting import prepare
 from assent.events import Progress, ignore
 from assent.phone import reports
@@ -103,7 +103,7 @@ class OwnService:
     def label_address(self, name: str, address: str, label: str) -> None:
         """Store a label on an address."""
         with self._as_writer():
-            with self._opened(name) as (_, wallet):
+            with named_wallet(ignore, self.datadir, name) as (_, wallet):
                 wallet.labels.put("addr", address, label)
             keep_all(self.datadir)
 
@@ -163,7 +163,7 @@ class OwnService:
             return self._lightning(name, wish, owner)
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
         progress = self.progress if isinstance(wish, payloads.GetOverview) else ignore
-        with self._opened(name, progress) as (party, wallet):
+        with named_wallet(progress, self.datadir, name) as (party, wallet):
             return party.part.identity, self._answer(party, wallet, wish, owner)
 
     def _channels(self) -> tuple[bytes, ChannelsShown]:
@@ -254,17 +254,10 @@ class OwnService:
 
     def _drive(self, name: str, plan: Plan, keys: UnlockedKeys) -> None:
         """Have a payment signed and broadcast as `assent pay` does. Its status says why if that fails."""
-        with suppress(ClusterError), self._opened(name) as (party, wallet):
+        with suppress(ClusterError), named_wallet(ignore, self.datadir, name) as (party, wallet):
             client = _session(party, keys)
             wallet.sync()
             PaymentCommand(wallet, lambda: client, wait_s=_DRIVE_S).settle(plan, until_confirmed=False)
-
-    @contextmanager
-    def _opened(self, name: str, progress: Progress = ignore) -> Iterator[tuple[Party, SyncedWallet]]:
-        with opened(self.datadir, "client") as party:
-            known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-            with open_wallet(progress, self.datadir, known, party) as wallet:
-                yield party, wallet
 
 
 def _session(party: Party, keys: UnlockedKeys) -> ClientSession:

@@ -8,7 +8,7 @@ from cluster.protocol.records.sources import UnrequestedSpend
 def test_a_spend_without_a_request_reaches_the_phone(tmp_path, monkeypatch, capsys):
     app = PhoneApp.make(tmp_path, monkeypatch, capsys)
     home = app.pocket.home
-    monkeypatch.setattr("assent.phone.alarms.node_beside", lambda client: home.datadir)
+    monkeypatch.setattr("assent.phone.wallet_service.node_beside", lambda client: home.datadir)
     with home.running():
         assert app.act("node-alarms", fresh=True) == {"alarms": []}
         home.world.node("node0").chain.apply(

@@ -52,7 +52,7 @@ def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | Non
             state = refresh(wallet.ledger, payment_id)
             _await_store(datadir, state, txid)
             if (error := why_unwanted(state, txid)) is not None:
-                info = payment_info(wallet, state, state.payments[payment_id])
+                info = payment_info(wallet.ledger, state, state.payments[payment_id])
                 error.facts = {"payment": info, "outcome": outcome_of(info, was_broadcast=True)}
                 raise error
             return RequestedAttempt(known, payment_id, txid, was_broadcast(state, state.payments[payment_id]))

@@ -16,7 +16,7 @@ from assent._client.payment_state.channel_history import Movement
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
-from assent._client.payments.results.results import stored_info
+from assent._client.payments.results.results import payment_info
 from assent._client.payments.wording import node_text
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
@@ -111,7 +111,7 @@ class RowMaker:
     def of_unpaid(self, state: PaymentState, payment: Payment) -> list[Row]:
         """Return the rows of a payment that has moved no money to its payees."""
         txid = state.paying_txid(payment)
-        info = stored_info(self._ledger, state, payment)
+        info = payment_info(self._ledger, state, payment)
         base = Row(kind=RowKind.PAY, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
         base = replace(base, status=info.status, stage=stage_of(info))
         base = self._named(base, payment)

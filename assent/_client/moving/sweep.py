@@ -83,7 +83,7 @@ def parts_of(wallet: SyncedWallet, successor_id: bytes) -> tuple[PaymentInfo, ..
     """Return the parts of a move so far, oldest first, including stopped ones."""
     ids = list(_part_ids(wallet, successor_id))
     state = wallet.ledger.state(*ids)
-    return tuple(payment_info(wallet, state, state.payments[payment_id]) for payment_id in ids)
+    return tuple(payment_info(wallet.ledger, state, state.payments[payment_id]) for payment_id in ids)
 
 
 def _keyed_ids(wallet: SyncedWallet, successor_id: bytes) -> Iterator[bytes]:

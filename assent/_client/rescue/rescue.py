@@ -366,7 +366,7 @@ def finish_without_coordinator(
             if is_broadcast:
                 forget_evicted(own.ledger, frozenset(coin.outpoint for coin in signed.subject.spend.inputs))
             state = refresh(own.ledger, payment_id)
-            info = payment_info(own, state, state.payments[payment_id])
+            info = payment_info(own.ledger, state, state.payments[payment_id])
     outcome = Outcome.PAID if is_broadcast else Outcome.PENDING
     verdicts = signed.verdicts.summary()
     return SignedRescue(wallet.charter.name, final.txid_hex, final.tx, is_broadcast, verdicts, info, outcome)

@@ -10,6 +10,7 @@ from functools import partial
 from assent._client.backend.advice import explain_fault
 from assent._client.backend.service_scan import ServiceScan
 from assent._client.backend.sync_progress import SyncProgress
+from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.payment_state.change import choose_change
 from assent._client.payment_state.channel_accounts import revert_removed_closes
 from assent._client.payment_state.labels import LabelsLost
@@ -45,6 +46,7 @@ __all__ = [
     "KnownWallet",
     "SyncedWallet",
     "backend_unreachable",
+    "named_wallet",
     "only_receives",
     "open_wallet",
     "stored_wallet",
@@ -337,3 +339,12 @@ def synced_wallet(
     with open_wallet(progress, datadir, known, party) as wallet:
         wallet.sync()
         yield wallet
+
+
+@contextmanager
+def named_wallet(progress: Progress, datadir: DataDir, name: str) -> Iterator[tuple[Party, SyncedWallet]]:
+    """Open a client's directory, and its wallet `name` as `open_wallet` does."""
+    with opened(datadir, "client") as party:
+        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+        with open_wallet(progress, datadir, known, party) as wallet:
+            yield party, wallet

@@ -142,7 +142,7 @@ class PaymentCommand:
         """Return the facts of the command's payment, or None if it has none."""
         state = self.wallet.ledger.state(self.payment_id or b"")
         payment = state.payments.get(self.payment_id or b"")
-        return None if payment is None else payment_info(self.wallet, state, payment)
+        return None if payment is None else payment_info(self.wallet.ledger, state, payment)
 
     @property
     def is_stored(self) -> bool:

@@ -169,7 +169,7 @@ class Wait:
         if attempt is not None and _needs_people(self.wallet, attempt):
             from assent._client.payments.results.waits import waits_of  # few commands only watch
 
-            for event in waits_of(payment_info(self.wallet, state, payment)):
+            for event in waits_of(payment_info(self.wallet.ledger, state, payment)):
                 if event not in self._reported:
                     self._reported.add(event)
                     self.wallet.progress(event)

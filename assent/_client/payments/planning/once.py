@@ -24,7 +24,7 @@ from assent._client.payments.order import Order
 from assent._client.payments.repeats import bills
 from assent._client.payments.repeats.bills import Earlier, Match
 from assent._client.payments.repeats.repeats import Repeat, check_hides_no_id, find_repeat, was_broadcast
-from assent._client.payments.results.results import Outcome, stored_info
+from assent._client.payments.results.results import Outcome, payment_info
 from assent._client.payments.wording import IN_DOUBT, describe
 from cluster.errors import ChainError, ClusterError, Refused, UsageError
 from cluster.io.walletdb.states import SwapState
@@ -122,7 +122,7 @@ def _check_hold(wallets: AllWallets, order: Order, replaced_id: bytes) -> None:
             error = UsageError(
                 f"payment {retried.short_id} cannot be retried: {IN_DOUBT}", code="payment-still-open"
             )
-            error.facts = {"payment": stored_info(ledger, state, retried), "outcome": Outcome.PENDING}
+            error.facts = {"payment": payment_info(ledger, state, retried), "outcome": Outcome.PENDING}
             raise error
 
 
@@ -166,7 +166,7 @@ def _refusal(wallets: AllWallets, earlier: Earlier, order: Order) -> ClusterErro
         is_barred = wallets[earlier.wallet].refused.bar_retry(state, payment)
         return _for_order(other_way(earlier, needs_frozen_coin=is_barred), order)
     error, outcome = _same_payees(earlier)
-    error.facts = {"payment": stored_info(wallets[earlier.wallet], state, payment), "outcome": outcome}
+    error.facts = {"payment": payment_info(wallets[earlier.wallet], state, payment), "outcome": outcome}
     return error
 
 

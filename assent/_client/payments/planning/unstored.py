@@ -13,7 +13,7 @@ from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.order import Order
 from assent._client.payments.planning.once import check_not_in_doubt, check_unpaid
 from assent._client.payments.repeats import bills
-from assent._client.payments.results.results import Outcome, PaymentInfo, stored_info
+from assent._client.payments.results.results import Outcome, PaymentInfo, payment_info
 from cluster.errors import ClusterError
 from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.records.payments import PaymentKind
@@ -59,7 +59,7 @@ def unstored_outcome(
             for invoice in order.invoices:
                 check_not_in_doubt(wallets, invoice)
             if (earlier := bills.live_here(wallets, order)) is not None:
-                info = stored_info(ledger, earlier.state, earlier.payment)
+                info = payment_info(ledger, earlier.state, earlier.payment)
                 return info, Outcome.PENDING if info.status in HOLDING else None
     except ClusterError:
         return None, None

@@ -23,7 +23,7 @@ from assent._client.payments.planning.once import check_unpaid, checked_repeat
 from assent._client.payments.repeats import bills
 from assent._client.payments.repeats.bills import Earlier, Match
 from assent._client.payments.repeats.repeats import Repeat
-from assent._client.payments.results.results import PaymentInfo, payment_info, stored_info
+from assent._client.payments.results.results import PaymentInfo, payment_info
 from assent._client.syncing.state import SyncedWallet
 from assent._client.tokens.daily_sum import left_today_msat, renewal_trouble
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
@@ -103,7 +103,7 @@ def accept(
         results += _store_some(wallet, authority, submissions[len(results) :], channels)
     state = wallet.ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
     return [
-        Accepted(payment_info(wallet, state, state.payments[result[0]]), result[1])
+        Accepted(payment_info(wallet.ledger, state, state.payments[result[0]]), result[1])
         if isinstance(result, tuple)
         else result
         for result in results
@@ -118,7 +118,7 @@ def accepted_before(
         intake = _Intake(wallet, authority, wallets, channels)
         if (earlier := intake.admit(submission)) is not None and earlier.match is Match.KEY:
             return Accepted(
-                stored_info(wallets[earlier.wallet], earlier.state, earlier.payment), is_new=False
+                payment_info(wallets[earlier.wallet], earlier.state, earlier.payment), is_new=False
             )
         check_unpaid(wallets, submission.order)
         if submission.token is not None:
@@ -197,7 +197,7 @@ class _Intake:
         order, token = submission.order, submission.token
         if (earlier := self.admit(submission)) and not earlier.is_here and earlier.match is Match.KEY:
             ledger = self._wallets[earlier.wallet]
-            return Accepted(stored_info(ledger, earlier.state, earlier.payment), is_new=False)
+            return Accepted(payment_info(ledger, earlier.state, earlier.payment), is_new=False)
         if order.invoice is not None and order.key is not None:
             return self._add_invoice(order, token)
         return self._add_outputs(submission)

@@ -31,7 +31,7 @@ def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
         return info_elsewhere(wallet, spend)
     payment_id = find_named(wallet.ledger, name)
     state = wallet.ledger.state_of(payment_id)
-    return payment_info(wallet, state, state.payments[payment_id])
+    return payment_info(wallet.ledger, state, state.payments[payment_id])
 
 
 def list_elsewhere(wallet: SyncedWallet) -> tuple[PaymentInfo, ...]:
@@ -60,7 +60,7 @@ def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
     newest |= {requested.payment for requested in wallet.ledger.index.channels.requested()}
     state = wallet.ledger.state(*newest)
     shown = newest | {payment.id for payment in state.holders()}
-    own = (payment_info(wallet, state, p) for p in state.payments.values() if p.id in shown)
+    own = (payment_info(wallet.ledger, state, p) for p in state.payments.values() if p.id in shown)
     return (*own, *(info_elsewhere(wallet, spend) for spend in signed_elsewhere(wallet)))
 
 

@@ -32,7 +32,7 @@ def payment_with_id(wallet: SyncedWallet, payment_id: bytes) -> PaymentInfo:
     state = wallet.ledger.state_of(payment_id)
     if payment_id not in state.payments:
         raise _unknown()
-    return payment_info(wallet, state, state.payments[payment_id])
+    return payment_info(wallet.ledger, state, state.payments[payment_id])
 
 
 def wallet_with_id(wallet: SyncedWallet, token: TokenRecord, payment_id: bytes) -> str | None:
@@ -114,7 +114,7 @@ def _examined(
         state = wallet.ledger.state_of(*group)
         for payment in (state.payments[payment_id] for payment_id in group):
             is_listed = not payment.members and status in (None, state.status(payment))
-            yield payment.id, payment_info(wallet, state, payment) if is_listed else None
+            yield payment.id, payment_info(wallet.ledger, state, payment) if is_listed else None
 
 
 def _unknown() -> UsageError:

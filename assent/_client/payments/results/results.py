@@ -53,7 +53,6 @@ __all__ = [
     "outcome_of",
     "payment_info",
     "payment_result",
-    "stored_info",
 ]
 
 
@@ -76,13 +75,8 @@ def known_outcome(info: PaymentInfo, *, was_broadcast: bool) -> Outcome | None:
     return None if info.perhaps_paid and outcome is Outcome.NOT_PAID else outcome
 
 
-def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
+def payment_info(ledger: Ledger, state: PaymentState, payment: Payment) -> PaymentInfo:
     """Return the facts of a payment."""
-    return stored_info(wallet.ledger, state, payment)
-
-
-def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> PaymentInfo:
-    """Return the facts of a payment, for a caller that has opened only its wallet's ledger."""
     if payment.channel is not None:
         return _channel_info(ledger, state, payment, payment.channel)
     record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
@@ -293,7 +287,7 @@ def payment_result(
     wallet: SyncedWallet, state: PaymentState, payment: Payment, *, was_broadcast: bool, was_signed: bool
 ) -> PaymentResult:
     """Return a command's result. It describes the attempt that is in a block, or else the one that stands."""
-    info = payment_info(wallet, state, payment)
+    info = payment_info(wallet.ledger, state, payment)
     if (channel := payment.channel) is not None:
         return PaymentResult(
             wallet=wallet.known.wallet.charter.name,

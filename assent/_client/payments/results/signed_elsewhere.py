@@ -51,7 +51,9 @@ def info_elsewhere(wallet: SyncedWallet, spend: ListedSpend) -> PaymentInfo:
     record, attempt = listed_records(wallet.ledger, spend)
     payment = Payment(record, attempts=(Attempt(attempt, raw=spend.raw),))
     graph = TxGraph(wallet.book.height, False, {spend.txid: Tx(frozenset(spend.inputs), None)}, frozenset())
-    info = payment_info(wallet, PaymentState({payment.id: payment}, graph, wallet.ledger.now_ms()), payment)
+    info = payment_info(
+        wallet.ledger, PaymentState({payment.id: payment}, graph, wallet.ledger.now_ms()), payment
+    )
     party = wallet.ledger.party
     where = "any client" if party is None else f"client {party.need_roster().name_of(party.part.identity)}"
     explanation = (
