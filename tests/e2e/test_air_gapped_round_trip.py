@@ -212,7 +212,7 @@ def test_it_ends_if_the_payment_is_cancelled_or_refused(owner):
 def test_a_refusal_on_the_phone_withdraws_it_and_she_can_pay_again(owner):
     at = owner.pays("0.75btc")
     assert owner.devices.run("phone", "refuse", owner.payment()["request_id"]).returncode == 0
-    assert at.end() == 4, at.screen
+    assert at.end() == 4 and re.search("refused on phone|phone refused", at.screen), at.screen
     eventually(lambda: newest_payment(owner.safe)["status"] == "withdrawn")
     at = owner.pays("0.75btc")
     owner.signs()

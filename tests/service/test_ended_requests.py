@@ -117,6 +117,7 @@ def test_a_sole_owners_refusal_withdraws_the_payment_when_the_client_returns(mak
         pocket.world.answer("node1", Answer(*pocket.questions(), False))
         drive(pocket, driver, fails=4)
         assert (pocket.payments()[0]["status"], pocket.questions()) == ("withdrawn", [])
+        assert "refused on node1" in pocket.payments()[0]["explanation"]
         assert pocket("balance")["available_sats"] == 500_000
         assert pocket(*PAY, fails=5)["payment"]["status"] == "awaiting_approval", "she can pay after all"
         drive(pocket, driver, fails=5)

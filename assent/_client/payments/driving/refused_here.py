@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import replace
+
+from msgspec import structs
 
 from assent._client.members.roster_stores import barred_parties, node_beside
 from assent._client.payment_state.upkeep import refresh
@@ -38,7 +41,7 @@ def _is_plain_withdrawal(wallet: SyncedWallet, plan: Plan) -> bool:
     return record.kind in WITHDRAWN_BY_REFUSAL and is_unsigned and not (payment.members or is_moving)
 
 
-def plan_withdrawal(wallet: SyncedWallet, request_id: str) -> Planner | None:
+def plan_withdrawal(wallet: SyncedWallet, request_id: str, detail: str = "") -> Planner | None:
     """Return the planner that withdraws a request's payment, or None unless that would be a plain withdrawal.
 
     The planner raises Refused if that has changed, so that no refusal starts a cancellation that costs a fee.
@@ -53,7 +56,7 @@ def plan_withdrawal(wallet: SyncedWallet, request_id: str) -> Planner | None:
         if is_newest and payment.stop is None and not any(attempt.raw for attempt in payment.attempts):
             plan = ReplacementPlanner(wallet, payment_id, Role.CANCEL, Fee(None, 2))(earlier)
             if _is_plain_withdrawal(wallet, plan):
-                return plan
+                return replace(plan, stops=(structs.replace(plan.stops[0], detail=detail),))
         raise Refused("it was signed or stopped meanwhile; see `assent payments`", code="stale-draft")
 
     try:
@@ -67,15 +70,15 @@ def withdraw_if_refused(
     wallet: SyncedWallet, authority: Authority, request_id: bytes, refusers: Collection[str]
 ) -> None:
     """Withdraw the payment of a request that the owners of these nodes have refused, if they are one person."""
-    party, planner = wallet.ledger.party, plan_withdrawal(wallet, request_id.hex())
-    if party is None or planner is None:
+    if (party := wallet.ledger.party) is None:
         return
-    with suppress(Refused):  # it was signed or stopped meanwhile
-        if is_shared_withdrawal(wallet, plan := planner(None)):
-            barred = barred_parties(party.datadir)
-            if any(
-                node.name in refusers and node.identity not in barred for node in party.need_roster().nodes
-            ):
+    barred, nodes = barred_parties(party.datadir), party.need_roster().nodes
+    name = next((node.name for node in nodes if node.name in refusers and node.identity not in barred), "")
+    if name and (
+        planner := plan_withdrawal(wallet, request_id.hex(), f"it was refused on {name}, and withdrawn")
+    ):
+        with suppress(Refused):  # it was signed or stopped meanwhile
+            if is_shared_withdrawal(wallet, plan := planner(None)):
                 commit(wallet, plan, planner, authority, was_shown=False)
 
 
