@@ -73,6 +73,8 @@ class Answered:
         self.requests: dict[bytes, Asked] = {}
         self.replied_at_ms: dict[bytes, int] = {}
         """The time of an approver's latest reply, by spend id."""
+        self.allowed: set[bytes] = set()
+        """The spend ids that a node's policy has approved, whether or not the node was needed to sign."""
         self._owner: dict[bytes, bool] = {}
         self._policy_refused: set[bytes] = set()
         self._signed: set[bytes] = set()
@@ -172,6 +174,8 @@ class Answered:
     def _judged(self, entry: JudgedRecord) -> None:
         if entry.request_id in self.requests:
             self.requests[entry.request_id].spend_id = entry.spend_id
+        if Decision(entry.decision) is Decision.APPROVE:
+            self.allowed.add(entry.spend_id)
         if Decision(entry.decision) is not Decision.REFUSE:
             self._policy_refused.discard(entry.spend_id)
         # Other codes say only that the node could not judge, for example just after a restore.

@@ -74,6 +74,7 @@ def _transfer(answered: Answered, asked: Asked, spend: Spend, wallet: Wallet) ->
         at_ms=asked.at_ms,
         answer=answered.refused_by(asked) or ("approved" if answered.is_approved(asked) else ""),
         is_signed=asked.is_final,
+        is_allowed=asked.spend_id in answered.allowed and not answered.refused_by(asked),
     )
 
 
@@ -125,6 +126,10 @@ def _overruled(signed: Transfer, own: Sequence[Transfer]) -> str:
     if signed.answer:
         return "" if signed.answer == "approved" else signed.answer
     earlier = [one for one in own if one.answer and one.wallet == signed.wallet and one.at_ms <= signed.at_ms]
+    # The policy's approval of this payment ends its own earlier refusals, but none of the owner's.
+    allowed = (one for one in own if one.is_allowed and set(one.payments) == set(signed.payments))
+    allowed_ms = max((one.at_ms for one in allowed if set(one.coins) & set(signed.coins)), default=0)
+    earlier = [one for one in earlier if one.answer != "policy" or one.at_ms >= allowed_ms]
     if versions := [one for one in earlier if _is_version(signed, one)]:
         return "" if versions[-1].answer == "approved" else versions[-1].answer
     repeated = (one for one in reversed(earlier) if one.answer != "approved" and _is_repeat(signed, one))

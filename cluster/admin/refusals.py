@@ -14,7 +14,7 @@ class Transfer(Struct, frozen=True):
     """A transaction that was first requested at `at_ms`. `coins` and `payments` are empty if they are unknown.
 
     `answer` is this device's last word on it: `owner` or `policy` for a refusal, `approved`, or "" for none.
-    `is_signed` is True if this device has verified the signed transaction.
+    `is_signed` is True if this device has verified the signed transaction, and `is_allowed` if its policy approved it.
     """
 
     wallet: str
@@ -26,6 +26,7 @@ class Transfer(Struct, frozen=True):
     at_ms: int
     answer: str = ""
     is_signed: bool = False
+    is_allowed: bool = False
 
 
 class OwnView(Struct, frozen=True):

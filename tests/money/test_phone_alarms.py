@@ -18,7 +18,7 @@ from cluster.protocol.requests.wallet_payloads import (
     DraftTransfer,
     Payee,
 )
-from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 
 FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 ASKS = POLICY.replace(
@@ -147,6 +147,28 @@ def test_a_refusal_by_the_policy_raises_it(app):
     start(app)
     others_sign(app)
     assert [alarm["by"] for alarm in alarms(app)] == ["policy"]
+
+
+def raised_at(world, name):
+    handler = NodeHandler(
+        world.node(name), b"", world.watch.judges[name].inner, lambda: world.seats[name].disk
+    )
+    reply, _ = handler.handle(ListRefusals().to_json(), world.now, bytes(32))
+    return [alarm.by for alarm in alarms_of(ListRefusals.parse_reply(to_builtins(reply)))]
+
+
+@pytest.mark.parametrize("app", ["tess"], indirect=True)
+def test_a_retry_that_the_policy_approves_raises_none_at_the_node_that_was_not_needed(app):
+    nodes, wallet_id = ("node0", "node1", "node2"), app.pocket.wallet.wallet_id
+    for name in nodes:
+        app.world.answer(name, Freeze(wallet_id))
+    start(app, sats=900, rate_kvb=2_000)
+    for name in nodes:
+        app.world.answer(name, Thaw(wallet_id))
+    start(app, sats=900, rate_kvb=3_000)
+    app.serve()
+    assert [payment["status"] for payment in app.pocket.payments()] == ["failed", "broadcast"]
+    assert [raised_at(app.world, name) for name in nodes] == [[], [], []]
 
 
 def test_a_computers_node_lists_its_refusals_for_the_dashboard(app):
