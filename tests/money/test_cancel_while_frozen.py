@@ -1,5 +1,7 @@
 """`assent cancel` outbids a payment while every node is frozen."""
 
+import re
+
 import pytest
 from worlds.btcd import MINER
 from worlds.homely import PASS
@@ -7,6 +9,7 @@ from worlds.paper_money import a_home
 from worlds.paper_queue import QueuePocket
 from worlds.two_offices import PAID, Offices
 
+from assent.cli.commands import run
 from cluster.signer.node.owner_commands import Freeze
 
 NOW = ("--wait", "0s")
@@ -77,3 +80,26 @@ def test_the_payment_of_a_stolen_client_is_cancelled_from_another(tmp_path, monk
     approve(pocket)
     pocket(*cancel)
     assert PAID not in dict(only_tx(pocket).pays)
+
+
+def shown(pocket, *words):
+    pocket.capsys.readouterr()
+    assert run(["payments", *words, "--datadir", "client"]) == 0
+    return pocket.capsys.readouterr()
+
+
+@pytest.mark.parametrize("words", [(), ("theft",)])
+def test_the_terminal_says_which_transaction_waits_and_for_whom(robbed, words):
+    assert "not signed yet" not in shown(robbed, *words).out
+    for command, rate, change in (("cancel", 5, "its cancellation"), ("bump", 9, "only a higher fee")):
+        robbed(command, "theft", "--fee", f"{rate}sat/vB", *NOW, fails=5)
+        assert re.search(f"{change} is not signed yet: .*node0", shown(robbed, *words).out)
+        approve(robbed)
+        robbed(command, "theft", "--fee", f"{rate}sat/vB", *NOW)
+        assert "not signed yet" not in shown(robbed, *words).out
+
+
+def test_without_the_service_a_waiting_request_may_be_out_of_date(robbed):
+    assert "service is not running" not in shown(robbed).err
+    robbed("cancel", "theft", "--fee", "5sat/vB", *NOW, fails=5)
+    assert "service is not running" in shown(robbed).err

@@ -18,7 +18,7 @@ from assent._client.session import ClientSession
 from assent._client.signing.awaited_words import awaited_line
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
-from assent._client.signing.verdicts import LAPSED, NodeVerdict
+from assent._client.signing.verdicts import LAPSED, NodeVerdict, awaited_text
 from assent._client.syncing.state import SyncedWallet
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import wallets_with_payments, warn_of_stale_channels
@@ -32,8 +32,9 @@ from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.payment_terms import PaymentCondition
+from cluster.protocol.records.payment_terms import PaymentCondition, Role
 from cluster.protocol.records.payments import Origin
 from cluster.protocol.requests.payment_results import AttemptInfo
 from cluster.protocol.requests.payment_stages import NOBODY_PAID, Stage, stage_of
@@ -69,6 +70,8 @@ _WORDS = {
 """The words for each stage whose value does not say it."""
 
 _REVERSIBLE = NOBODY_PAID | {Stage.DUPLICATE, Stage.SWAP_PAID, Stage.SWAP_REFUNDED}
+
+_NO_SERVICE = "the wallet service is not running, so answers may be missing here; start it with `assent run`"
 
 _ORIGINS = {
     "dashboard": "the dashboard",
@@ -159,6 +162,8 @@ def _read_payments(
                 "other clients' unconfirmed payments may be missing; --ask-coordinators fetches them"
             )
         listed = [kept_payment(synced, name)] if name else as_confirmed(synced, list_payments(synced, most))
+        if any(payment.request_id for payment in listed) and not process_at(client.control_socket):
+            call.output.talk(_NO_SERVICE, Level.WARNING)
         if synced.ledger.index.channels.requested():
             warn_of_stale_channels(call, synced)
         for other in () if name or wallet else wallets_with_payments(synced):
@@ -176,27 +181,30 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         ["STATUS", *map(_status, listed)],
         ["PAYMENT", *(_purpose(output, payment) for payment in listed)],
     )
-    waiting = (
-        f"{payment.id[:12]}: "
-        + awaited_line(
-            one_line(payment.explanation),
-            payment.condition,
-            f"still needs, by {local_date(payment.deadline_ms)}",
-        )
-        for payment in listed
-        if payment.status is Status.AWAITING_APPROVAL and payment.explanation and not _is_held(payment)
-    )
-    elsewhere = (
-        f"{payment.id[:12]}: {one_line(payment.explanation)}"
-        for payment in listed
-        if payment.explanation
-        and (
-            payment.perhaps_paid
-            or _is_held(payment)
-            or (payment.origin is Origin.CHAIN and payment.status in OPEN)
-        )
-    )
-    return "\n".join((rows, *waiting, *elsewhere))
+    remarks = (f"{payment.id[:12]}: {remark}" for payment in listed if (remark := _remark(payment)))
+    return "\n".join((rows, *remarks))
+
+
+def _remark(payment: PaymentInfo) -> str:
+    """Return what a payment waits for, or a doubt about it, or "" if its row says enough."""
+    explanation = one_line(payment.explanation)
+    if payment.status is Status.AWAITING_APPROVAL and explanation and not _is_held(payment):
+        lead = f"still needs, by {local_date(payment.deadline_ms)}"
+        return awaited_line(explanation, payment.condition, lead)
+    is_from_elsewhere = payment.origin is Origin.CHAIN and payment.status in OPEN
+    is_in_doubt = payment.perhaps_paid or _is_held(payment) or is_from_elsewhere
+    return _awaited_change(payment) or (explanation if is_in_doubt else "")
+
+
+def _awaited_change(payment: PaymentInfo) -> str:
+    """Say what a higher fee or a cancellation waits for, which must not read as if the payment itself waited."""
+    is_sent = payment.status in (Status.BROADCAST, Status.CANCELLING) and payment.channel is None
+    if not is_sent or payment.request_id is None or payment.perhaps_paid or _is_held(payment):
+        return ""
+    cancels_signed = [attempt.signed for attempt in payment.attempts if attempt.role is Role.CANCEL]
+    change = "its cancellation" if cancels_signed and not any(cancels_signed) else "only a higher fee"
+    awaited = one_line(awaited_text(payment.approvals))
+    return awaited and f"{change} is not signed yet: {awaited}"
 
 
 def _purpose(output: Output, payment: PaymentInfo) -> str:
@@ -230,13 +238,11 @@ def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = Fal
 
 def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     yield "payment", payment.id
-    yield "status", "; ".join(filter(None, (_status(payment), one_line(payment.explanation))))
+    explanation = _awaited_change(payment) or one_line(payment.explanation)
+    yield "status", "; ".join(filter(None, (_status(payment), explanation)))
     if (channel := payment.channel) is not None:
         words = f" {foreign(channel.description)}" if channel.description else ""
-        yield (
-            "pays",
-            f"{output.amounts(msats(channel.amount_msat))} to {channel.payee}{words}",
-        )
+        yield "pays", f"{output.amounts(msats(channel.amount_msat))} to {channel.payee}{words}"
         fee = (
             f"at most {msats(channel.max_fee_msat)}" if channel.fee_msat is None else msats(channel.fee_msat)
         )
@@ -266,10 +272,8 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     origin = one_line(payment.device) or _ORIGINS.get(payment.front_end or payment.origin, payment.origin)
     yield "started", f"{local_date(payment.created_ms)}, from {origin}"
     yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
-    yield from (
-        ("approver" if verdict.approver else "node", f"{verdict.node}: {_verdict(verdict)}")
-        for verdict in payment.approvals
-    )
+    for verdict in payment.approvals:
+        yield "approver" if verdict.approver else "node", f"{verdict.node}: {_verdict(verdict)}"
     if payment.request_id is not None:
         number = payment.number or "shown only on the first device, and on the one that started the payment"
         yield "request", f"{payment.request_id[:16]}, verification number {number}"
