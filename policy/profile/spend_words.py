@@ -34,7 +34,7 @@ class Earlier:
     def __str__(self) -> str:
         called = f" {self.txid}" if self.txid else ""
         return (
-            f"REPLACES the earlier spend{called} ({sats(self.leaving_sats)} left the wallet with it, "
+            f"REPLACES the earlier spend{called} (of {sats(self.leaving_sats)} in all, "
             f"{sats(self.fee_sats)} of that as the fee): only one of the two can be mined"
         )
 

@@ -71,5 +71,6 @@ def test_an_odd_fee_is_named(fee_sats: int, sent_sats: int, says: str | None) ->
 def test_a_replacement_is_named() -> None:
     earlier = Earlier(51_000, 1_000, "ab" * 32)
     assert "REPLACES the earlier spend abab" in describe(spend(), [earlier])[-1]
+    assert "left the wallet" not in str(earlier)  # it may have been refused, or be unconfirmed
     found = {"txid": "ab" * 32, "leaving_sats": 51_000, "fee_sats": 1_000}
     assert Unusual.of(spend(), [earlier]).facts()["replaces"] == [found]
