@@ -21,7 +21,7 @@ from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.status_replies import Alarm, CoordinatorStatus, NodeStatus, NodeWallet, StoreShown
-from cluster.errors import ClusterError, one_line
+from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 __all__ = ["status"]
 
 _ALARMING_NEWS = ("roster-split", "resharing-stuck")
+_NO_PROCESS = "an approver runs no process; `assent ui` shows the devices and any freeze"
 _PUSH_STEP = "switch its notifications off and on again, or see `assent pages on-a-phone`"
 
 
@@ -71,6 +72,8 @@ def status(call: Call) -> None:
     match read_config(datadir).role:
         case "client" | "viewer":
             _print_client(call, datadir)
+        case "person":
+            raise ConfigError(_NO_PROCESS, code="wrong-role")
         case "coordinator":
             coordinator = Coordinator(datadir).status()
             _print(call.output, datadir, to_builtins(coordinator), _coordinator_lines(coordinator))

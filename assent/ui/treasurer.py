@@ -33,6 +33,7 @@ from cluster.admin.node_policies import NodePolicies
 from cluster.admin.overruled import own_view
 from cluster.admin.payee_requests import RemovePayee
 from cluster.admin.refusals import OwnView
+from cluster.admin.request_details import approvals_at_approver
 from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.features.pairing.process.carrier import carry
@@ -43,10 +44,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
 from cluster.protocol.records.log import Record
-from cluster.protocol.requests.phone_requests import (
-    Result,
-    Wish,
-)
+from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.roster.roster import match_words
 from cluster.protocol.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -210,10 +208,8 @@ class _Link:
         asyncio.run(self._freezes.store(self.person, now().wall_ms))
         for wallet_id in self.person.wallets.keys() - self._known:
             wallet = self.person.wallets[wallet_id]
-            title, words = (
-                approver.wallet_title(wallet, self.person.roster),
-                match_words("wallet", wallet.recovery_data),
-            )
+            title = approver.wallet_title(wallet, self.person.roster)
+            words = match_words("wallet", wallet.recovery_data)
             self._progress(approver.WalletFirstSeen(title, tuple(words)))
             self._known.add(wallet_id)
 
@@ -239,15 +235,13 @@ class _Link:
                 views, me = self._views, self.person.name
                 unrejected = (it for it in views.unanswered() if it.votes.replies().get(me) is not False)
                 asked = (view for view in unrejected if not view.receipts or views.has_lapsed(view))
-                return views.pending(request, list(asked))
+                needed = [it for it in asked if approvals_at_approver(self.person, it).wait_for(me)]
+                return views.pending(request, needed)
             case verb if verb in VERBS:
                 return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)
             case "members":
-                return dict(
-                    to_builtins(
-                        members_shown(self.person.roster_store, self.person.members, wall_ms=now().wall_ms)
-                    )
-                )
+                shown = members_shown(self.person.roster_store, self.person.members, wall_ms=now().wall_ms)
+                return dict(to_builtins(shown))
         if (reply := self._views.read(request)) is None:
             raise not_allowed()
         return reply

@@ -113,6 +113,13 @@ class Approvals(Struct, frozen=True, omit_defaults=True):
     refusal_confirmed: list[str] = []
     refusal_unconfirmed: list[str] = []
 
+    def wait_for(self, approver: str) -> bool:
+        """Return False only if this approver has approved, or the nodes say that they wait for others alone."""
+        if self.still is not None and approver in self.still.names("approve"):
+            return True  # also if an earlier approval has lapsed
+        is_known = self.still is not None and not self.still.names("unknown", "answer", "connect")
+        return not is_known and approver not in self.approved
+
 
 def is_blocked(approvals: Approvals | None) -> bool:
     """Return True if every quorum needs a node that has refused the request."""

@@ -70,7 +70,7 @@ def inbox_at_approver(connection: PersonConnection, progress: Progress) -> Appro
     pending, others = list[Listed](), list[Listed]()
     for request in requests.readable:
         if connection.person.name not in request.approvals.refused:
-            (pending if _waits_for(request, connection.person.name) else others).append(request)
+            (pending if request.approvals.wait_for(connection.person.name) else others).append(request)
     for payee in list_payees(connection):
         if payee.can or payee.open_at:
             (pending if payee.is_asked else others).append(payee)
@@ -94,17 +94,8 @@ def waiting_parts(connection: PersonConnection, view: RequestView, progress: Pro
         request
         for request in requests
         if proof is not None and request.view.subject.request_id.hex() in proof.same_text
-        if _waits_for(request, connection.person.name) and not request.approvals.refused
+        if request.approvals.wait_for(connection.person.name) and not request.approvals.refused
     ]
-
-
-def _waits_for(request: OpenRequest, name: str) -> bool:
-    """Return False only if this approver has approved, or the nodes say that they wait for others alone."""
-    still = request.approvals.still
-    if still is not None and name in still.names("approve"):
-        return True  # also if an earlier approval has lapsed
-    is_known = still is not None and not still.names("unknown", "answer", "connect")
-    return not is_known and name not in request.approvals.approved
 
 
 def find_at_approver(connection: PersonConnection, typed: str, progress: Progress) -> Found[Entry]:

@@ -1,13 +1,10 @@
 """What the screens say while a payment waits under the enterprise's policy."""
 
-from types import SimpleNamespace
-
 import pytest
 from worlds.office import Office
 
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.verdicts import Verdicts, awaited_condition, awaited_text
-from assent._device.inbox.at_approver import _waits_for
 from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
 from cluster.signer.node.owner_commands import Answer
@@ -59,7 +56,7 @@ def test_every_screen_names_the_refusal_that_leaves_no_quorum(refusing, needed):
         assert "to connect" not in text and "reach cold" not in text
         assert "still needed" not in text
     assert not any("can still sign" in after_rejection(approvals) for approvals in seen)
-    assert not _waits_for(SimpleNamespace(approvals=seen[2]), "ann")
+    assert not seen[2].wait_for("ann")
 
 
 def test_the_payment_goes_on_if_that_owner_approves_after_all():
@@ -68,7 +65,7 @@ def test_the_payment_goes_on_if_that_owner_approves_after_all():
     assert not office.is_signed_by("wed 13:00")
     assert f"`assent approve {office.view.subject.request_id.hex()[:16]}` on audit" in at_desk(office)[1]
     answers(office, "audit", yes=True)
-    assert _waits_for(SimpleNamespace(approvals=at_ann(office)), "ann")
+    assert at_ann(office).wait_for("ann")
     office.reply("ann", "ben")
     assert not office.is_signed_by("wed 14:55")
     assert office.is_signed_by("wed 15:05")
