@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from handset import reports
 from handset.browser import Browser, missing
+from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.waiting import eventually
 
@@ -183,3 +184,26 @@ def test_the_question_before_a_freeze_says_that_this_device_stays_frozen(page):
         "document.querySelector('dialog').innerText"
     )
     picture(page, "freeze-question")
+
+
+def test_a_higher_fee_waits_without_the_page(page, replies):
+    replies["payment"] = reports.shown(reports.STATES["speeding-up"][0])
+    replies["find"] = {"found": []}
+    replies["alarms"] = {"alarms": []}
+    opens(page, "payment", {"wallet": "savings", "id": EARLIER["id"]})
+    page.reads("The higher fee waits for approval")
+    assert "Keep this app open" not in page.text
+
+
+def test_a_device_that_has_thawed_is_not_asked_to_confirm_the_freeze(page, replies):
+    frozen = {"laptop": ["savings"], "spare": []}
+    peers = [{"name": name, "heard_s": 1, "frozen": wallets} for name, wallets in frozen.items()]
+    replies["status"]["heads"] = {"peers": peers}
+    page.reload()
+    page.reads("may still send payments. The freeze is not confirmed by “spare”.")
+
+
+def test_a_payment_without_known_answers_may_have_been_answered(page, replies):
+    replies["holdings"] = reports.holdings([replace(reports.WAITING, approvals=())])()
+    page.reload()
+    page.reads("No answer is known here yet")

@@ -105,8 +105,8 @@ function refusedChange({ payment, request, isSigned }) {
   return who && notice("info", t(`payment.change-refused.${change.role === "cancel" ? "cancel" : "bump"}`, { who }));
 }
 
-const changeWaits = ({ stage, request }) =>
-  (stage === "cancelling" ? "payment.cancel-waits" : request && isRefusedHere(request) ? "payment.bump-waits.others" : "payment.bump-waits");
+const changeWaits = ({ state }, { stage, request }) =>
+  (stage === "cancelling" ? "payment.cancel-waits" : request && isRefusedHere(request) ? "payment.bump-waits.others" : state.desk ? "desk.bump-waits" : "payment.bump-waits");
 
 // A refusal or a cancellation stops a payment only at the devices that have it.
 function receipts(key, confirmed = [], unconfirmed = []) {
@@ -230,7 +230,7 @@ export async function payment(app, args, isOld) {
       wantsIntent(one) && onComputer([t("intent.command", { first: firstDevice() })]),
       (awaitsAbsent(one) || mustBeCarried(one)) && carrying(app, one),
       offersFreeze(one) && freezeButton(app, one),
-      awaitsChange && notice("wait", [t(changeWaits(one)), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
+      awaitsChange && notice("wait", [t(changeWaits(app, one)), ...stillLines(one.answers) ?? answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && (one.payment || one.entry) && notice("warn", t(one.id && !one.payment ? "payment.partial" : "history.old", { first: firstDevice() }), " ", one.fault),
       one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
       summary(one, one.sats > 0 && fiat(one.sats, await price(app))),

@@ -82,8 +82,8 @@ function ownFreeze({ frozen_by: holds = [], frozen_by_owner: isByOwner }) {
 
 // The banner of the home view. It must not call a wallet frozen that can still pay.
 export function frozenBanner(app, status, wallet) {
-  const { isBlocked, count, devices } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
-  const unfrozen = devices.filter(([, isFrozen]) => !isFrozen).map(([name]) => (name === t("safety.this") ? app.state.name : name));
+  const { isBlocked, count } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
+  const unfrozen = others(status, wallet).filter(([, isFrozen]) => !isFrozen).map(([name]) => name);
   const unconfirmed = unfrozen.length > 0 && t("home.frozen.unconfirmed", { names: names(unfrozen.map(quoted)) });
   const text = [...(wallet.frozen ? [ownFreeze(wallet)] : freezers(wallet)), t(`${key}.lead`), keepOpen(app, wallet) || unconfirmed].filter(Boolean).join(" ");
   const title = t(count > 0 ? key : "frozen.title.partly", { wallet: wallet.name });

@@ -36,7 +36,7 @@ export default {
   "home.frozen-here": "“{wallet}” is frozen on this device",
   "home.frozen-here.lead": "The other devices can still send payments that do not need it.",
   "home.partly-frozen": "“{wallet}” is only partly frozen",
-  "home.partly-frozen.lead": "The other devices can still send payments.",
+  "home.partly-frozen.lead": "The devices that are not frozen may still send payments.",
   "home.offline": "You are offline",
   "home.offline.lead": "Your money is safe, but you cannot start a payment. An approval or refusal is kept, and takes effect once this app is connected again; until then the others may sign. Check your connection, and that {first} is on.",
   "home.partly": "This phone cannot reach {first}",
