@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import AbstractContextManager
 from functools import partial
 
@@ -19,6 +18,7 @@ from assent.cli.prompts import after_approval
 from assent.cli.request_rows import AFTER_PROOF, after_rejection, approval_rows, print_addresses, spend_rows
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
+from cluster.admin.dates import local_date
 from cluster.admin.proof_shown import proof_lines, proof_warnings
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.devices.client_views import ENDED
@@ -83,13 +83,10 @@ def answer_request(call: Call, connection: PersonConnection, view: RequestView, 
     answered = OpenRequest.of(connection, view)
     _print_reply(call.output, answered, roster, verdicts, approve=approve)
     approver.check_delivered(view, roster, approve=approve)
-    if approve and answered.proof is not None:
-        call.output.talk("the nodes have signed it, as the coordinator says" if is_signed else AFTER_PROOF)
-        return
-    if is_signed and approve:
-        call.output.talk(
-            "the nodes have signed it, as the coordinator says; `assent payments` shows its status"
-        )
+    if approve and (is_signed or answered.proof):
+        signed = "the nodes have signed it, as the coordinator says"
+        signed += "" if answered.proof else "; `assent payments` shows its status"
+        call.output.talk(signed if is_signed else AFTER_PROOF)
         return
     subject = answered.view.subject
     approved = after_approval(
@@ -154,7 +151,7 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
     view, subject = request.view, request.view.subject
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
-    until = time.strftime("%Y-%m-%d %H:%M", time.localtime(view.expires_at_ms / 1000))
+    until = local_date(view.expires_at_ms)
     rows = [
         f"request {subject.request_id.hex()}",
         f"  {approver.wallet_title(subject.wallet, roster)}",

@@ -12,7 +12,7 @@ from assent._client.psbt.cosigners import export_psbt, import_on_client, import_
 from assent._client.psbt.inspection import inspect
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from assent.cli.options import tx_option
+from assent.cli.options import leaf_option, tx_option
 from assent.cli.psbt_files import PsbtFile, need_free
 from cluster.errors import UsageError
 from cluster.process.config import read_config
@@ -24,14 +24,6 @@ __all__ = ["psbt"]
 
 _file_argument = click.argument("file", type=click.Path(path_type=Path))
 _wallet_option = click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
-_leaf_option = click.option(
-    "--leaf",
-    default="",
-    help=(
-        "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
-        "`assent wallet show` lists the names."
-    ),
-)
 
 
 @click.group()
@@ -72,7 +64,7 @@ def show(call: Call, *, file: Path, wallet: str) -> None:
 @common
 @_file_argument
 @_wallet_option
-@_leaf_option
+@leaf_option
 @click.option(
     "--with",
     "signers",
@@ -107,7 +99,7 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
 @passphrase_options
 @_file_argument
 @_wallet_option
-@_leaf_option
+@leaf_option
 @click.option(
     "--out", type=click.Path(path_type=Path), help="Output file (default: NAME.signed.psbt next to FILE)."
 )
