@@ -206,6 +206,8 @@ def test_the_dashboard_pays_both_and_names_them_in_its_history(
         scans(page, f"lightning:{server.address}")
         page.sees("You sent this already")
         look(page, "source-repeat")
+        page.press("Overview")
+        page.at("home")
         page.run("sessionStorage.wallet = 'channels'")
         page.reload()
         page.at("home")
