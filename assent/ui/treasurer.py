@@ -34,6 +34,7 @@ from cluster.admin.overruled import own_view
 from cluster.admin.payee_requests import RemovePayee
 from cluster.admin.refusals import OwnView
 from cluster.admin.request_details import approvals_at_approver
+from cluster.devices.person_requests import RequestView
 from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.features.pairing.process.carrier import carry
@@ -201,6 +202,12 @@ class _Link:
         answered = self._answered.catch_up(self._records)
         return ApproverViews(self.person, self._records, answered, self._freezes, now().wall_ms)
 
+    def _concerns_her(self, view: RequestView) -> bool:
+        approvals = approvals_at_approver(self.person, view)
+        return approvals.wait_for(self.person.name) or bool(
+            approvals.delayed
+        )  # a delay is her time to object
+
     def _catch_up(self) -> None:
         """Read the records that this connection or a command has added, and store the state of the freezes."""
         self.party.enter()
@@ -235,8 +242,7 @@ class _Link:
                 views, me = self._views, self.person.name
                 unrejected = (it for it in views.unanswered() if it.votes.replies().get(me) is not False)
                 asked = (view for view in unrejected if not view.receipts or views.has_lapsed(view))
-                needed = [it for it in asked if approvals_at_approver(self.person, it).wait_for(me)]
-                return views.pending(request, needed)
+                return views.pending(request, list(filter(self._concerns_her, asked)))
             case verb if verb in VERBS:
                 return self._member_changes.ask(ApproverVoter(self.connection), request, is_proven=is_proven)
             case "members":

@@ -3,9 +3,11 @@
 from types import SimpleNamespace
 
 import pytest
+from worlds.office import Office
 from worlds.world import World
 
 from assent.ui.treasurer import Treasurer, _Link
+from cluster.admin.request_details import approvals_at_approver
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.messages.kinds import Kind
@@ -79,3 +81,15 @@ def test_a_freeze_ends_the_wait_for_a_spare_coordinator_that_is_off():
     connection.meanwhile, connection._meanwhile_s = None, 0.0
     link._look()
     assert ended == [True, True]
+
+
+def test_a_payment_that_others_have_approved_stays_before_her_while_she_can_object():
+    office = Office().pays("wed 10:00")
+    office.reply("ann", "ben")
+    link = object.__new__(_Link)
+    link.person = office.person("sue")
+    office.perform("sue", link.person.look(None, office.now, office.entropy()))
+    office.run(ms=1_000)
+    [view] = link.person.views.values()
+    assert not approvals_at_approver(link.person, view).wait_for("sue")
+    assert link._concerns_her(view)
