@@ -39,12 +39,20 @@ def asks_node(worker, verb):
     worker.others_approve()
 
 
+def reopens(phone, worker):
+    worker.does(lambda: (worker.app.shut(), worker.app.open()))
+    phone.reload()
+    phone.press("Refused here")
+    phone.reads("The freeze is over")
+
+
 def stop_others(worker):
     worker.does(lambda: [worker.app.world.stop(name) for name in ("node0", "node2")])
 
 
+@pytest.mark.parametrize("is_reopened", [False, True])
 @pytest.mark.parametrize("way", ["button", "form"])
-def test_a_payment_that_a_freeze_stopped_is_cancelled_and_sent_again(real, looked, way):  # noqa: F811
+def test_a_payment_that_a_freeze_stopped_is_cancelled_and_sent_again(real, looked, way, is_reopened):  # noqa: F811
     phone, worker = real
     stop_others(worker)
     sends(phone, worker)
@@ -56,6 +64,8 @@ def test_a_payment_that_a_freeze_stopped_is_cancelled_and_sent_again(real, looke
     assert "Freeze the other devices" not in phone.text
     looked(phone, "thawed")
     worker.does(lambda: worker.app.world.restart("node0"))
+    if is_reopened:
+        reopens(phone, worker)
     if way == "form":
         phone.press("Done")
         enters(phone)
@@ -82,6 +92,8 @@ def test_another_devices_payment_is_not_offered_as_the_owners_own(real):  # noqa
     asks_node(worker, "freeze")
     asks_node(worker, "thaw")
     phone.reads("The freeze is over")
+    assert "Cancel and send again" not in phone.text
+    reopens(phone, worker)
     assert "Cancel and send again" not in phone.text
 
 

@@ -481,3 +481,17 @@ def test_a_freeze_leaves_the_yes_to_a_rescue_as_it_was() -> None:
     world.answer("node2", ClockConfirmed())
     world.answer("node1", Answer(view.subject.request_id, True))
     assert world.run(lambda: view.final is not None), (view.state, view.codes)
+
+
+def test_only_a_request_that_waited_keeps_its_details_past_an_hour_and_a_restart() -> None:
+    world, wallet = made(ASKS)
+    waited = ask(world, wallet)
+    assert world.run(lambda: says(waited, world, Decision.ASK))
+    world.answer("node1", Freeze(wallet.wallet_id))
+    later = ask(world, wallet, "later")
+    assert world.run(lambda: says(waited, world, Decision.REFUSE) and says(later, world, Decision.REFUSE))
+    world.advance(2 * HOUR_MS)
+    world.run(ms=2_000)
+    assert list(world.node("node1").signing.tickets.whole) == [waited.subject.request_id]
+    world.restart("node1")
+    assert list(world.node("node1").signing.tickets.whole) == [waited.subject.request_id]

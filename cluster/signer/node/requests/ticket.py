@@ -66,7 +66,7 @@ class Ticket:
     `votes`, the other nodes' answers. `closed` is the code with which the request was closed, or "".
     `reopened` is True if the owner took back a rejection. `withdrawal` is the reason for which an approval no
     longer holds, until the coordinators are sent that. `shown_to` has those that were sent the earlier request
-    because of which it is refused.
+    because of which it is refused. `is_interrupted` is True if a freeze refused it while it waited.
     """
 
     letter: Message
@@ -87,6 +87,7 @@ class Ticket:
     early_wait: WaitRecord | None = None
     closed: str = ""
     reopened: bool = False
+    is_interrupted: bool = False
     withdrawal: str = ""
     shown_to: set[bytes] = field(default_factory=set)
     votes: Votes = field(default_factory=Votes)

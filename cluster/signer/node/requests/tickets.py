@@ -429,6 +429,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def _judged(self, ticket: Ticket, entry: JudgedRecord) -> None:
         """Apply a stored verdict to its request. A refusal marks the request refused and counts as a failure."""
+        has_waited = ticket.judged is not None
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
@@ -436,8 +437,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         ticket.state = State.REFUSED
         if ticket.judgement.codes != entry.codes:
             ticket.judgement = Judgement.refusal(entry.codes, entry.policy_digest)
-        until_ms = entry.at_ms + FAILED_WINDOW_MS
-        self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
+        # The owner may send it again after the freeze. Keeping those that arrive in a freeze would evade the quota.
+        ticket.is_interrupted = has_waited and "policy-frozen" in entry.codes
+        kept_until_ms = ticket.expires_at_ms if ticket.said_no or ticket.is_interrupted else 0
+        self._failed(ticket, max(entry.at_ms + FAILED_WINDOW_MS, kept_until_ms))
 
     def _replied(self, entry: ApproverReplyRecord, wallet_id: bytes) -> None:
         message = stored_message(entry.word)
@@ -548,7 +551,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         the budget.
         """
         for ticket in list(self.whole.values()):
-            if not ticket.live and not (ticket.said_no and ticket.expires_at_ms >= newest_ms):
+            is_kept = (ticket.said_no or ticket.is_interrupted) and ticket.expires_at_ms >= newest_ms
+            if not ticket.live and not is_kept:
                 self.end(ticket)
             else:
                 try:
