@@ -1,5 +1,5 @@
 // A request for the owner's approval. All that decides it fits a small screen, and the buttons come after it.
-import { amount, button, card, details, el, facts, field, notice, typed } from "../dom.mjs";
+import { amount, button, card, details, el, facts, field, notice } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { asker, short, until } from "../words.mjs";
@@ -8,7 +8,7 @@ import { fundingNote } from "./channels.mjs";
 import { grantNote } from "./grants.mjs";
 import { lockNote, withReportedHeight } from "./lock-time.mjs";
 import { remember } from "./payment-facts.mjs";
-import { proofApproval } from "./proof.mjs";
+import { proofApproval, typedNumber } from "./proof.mjs";
 import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling } from "./refusing.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
@@ -146,13 +146,9 @@ overrule.dated = true;
 export async function number(app, { id }, isOld) {
   const one = await waiting(app, id, isOld);
   if (!one) return undefined;
-  const yes = async () => {
-    const digits = typed("number").replace(/\D/g, "");
-    if (digits.length !== 6) throw new Failure(t("number.incomplete"), { field: "number" });
-    await approve(app, one, digits).catch((error) => {
-      throw error.code === "command-not-applicable" ? new Failure(t("number.wrong"), { field: "number" }) : error;
-    });
-  };
+  const yes = async () => approve(app, one, typedNumber()).catch((error) => {
+    throw error.code === "command-not-applicable" ? new Failure(t("number.wrong"), { field: "number" }) : error;
+  });
   return {
     title: t("number.title"),
     lead: t("number.lead"),

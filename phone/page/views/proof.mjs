@@ -52,7 +52,7 @@ const partsCard = (parts) => parts.length > 0 && card(
   el("p", {}, t("text-proof.parts", { count: parts.length })),
   parts.map((part) => el("div", {}, el("small", {}, t("text-proof.part", { id: short(part.id), words: part.match_words })), provenAddresses(part.proof))));
 
-function typedNumber() {
+export function typedNumber() {
   const digits = typed("number").replace(/\D/g, "");
   if (digits.length !== 6) throw new Failure(t("number.incomplete"), { field: "number" });
   return digits;

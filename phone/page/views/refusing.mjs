@@ -25,13 +25,12 @@ export function overruling(one, send, back) {
 // Return the draft that cancels a request's payment, if that is a plain one and still waits. The first device decides
 // whether this device may cancel it.
 async function draftCancel(app, { wallet, txid }) {
-  const notHere = new Failure(t("refusing.not-here", { first: firstDevice() }));
   const { payments } = await app.phone.act("holdings", { wallet, fresh: true });
   const found = payments.find((one) => one.status === "awaiting_approval" && one.attempts.at(-1)?.txid === txid);
   const isPlain = found && ["pay", "invoice"].includes(found.kind) && !found.key?.startsWith("move-"); // a part of a wallet move can be a payment
   if (!isPlain) return undefined;
   return app.phone.act("draft-cancel", { wallet, payment: found.id }).catch((error) => {
-    throw error.code === "not-own-payment" ? notHere : error;
+    throw error.code === "not-own-payment" ? new Failure(t("refusing.not-here", { first: firstDevice() })) : error;
   });
 }
 
