@@ -224,6 +224,16 @@ def test_a_frozen_wallets_banner_names_the_devices_that_have_not_confirmed(handl
     looked(at.phone, "frozen-unconfirmed")
 
 
+def test_a_freeze_of_only_this_device_awaits_no_confirmation(handler):
+    at = handler()
+    at.opens("safety")
+    at.phone.press("Freeze on this device")
+    at.phone.reads("Unfreeze this device")
+    at.opens("home")
+    at.phone.reads("The other devices can still send payments")
+    assert "not confirmed" not in at.phone.text
+
+
 def reviews_a_lower_limit(phone):
     for step in ("Settings", "Limits", "Change limits"):
         phone.press(step)

@@ -109,4 +109,5 @@ def test_an_offline_device_does_not_say_who_has_yet_to_approve(handler, looked):
     at.phone.reads("It is sent as soon as enough others approve")
     at.phone.reads("cannot see what the others have done")
     assert "“home” or “offline”" not in at.phone.text
+    assert at.phone.text.count("app open") == 1
     looked(at.phone, "payment-offline")

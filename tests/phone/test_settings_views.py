@@ -476,6 +476,7 @@ def test_a_device_with_old_data_says_so_and_its_owner_lets_it_sign_again(handler
     )
     at.phone.run("document.querySelector('.banner.bad').click()")
     at.phone.at("devices")
+    at.phone.reads("use only that one, and delete this copy")
     looked(at.phone, "devices-old-data")
     at.phone.press("Resume signing")
     at.phone.idle()

@@ -19,14 +19,12 @@ import { nodeAlarmNotices, rescueNotice } from "./node-alarms.mjs";
 import { ringNotice } from "./notifications.mjs";
 import { openProposals, proposalBanner } from "./proposal.mjs";
 import { restoredBanner } from "./restored.mjs";
-import { frozenBanner } from "./safety.mjs";
+import { frozenBanner, isForChannels } from "./safety.mjs";
 import { secondBanner } from "./second.mjs";
 import { precedents } from "./spend.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
 
 const LAST_PAYMENTS = 4;
-
-const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
 
 export const chosenWallet = (wallets) => wallets.find((one) => one.name === localStorage.wallet) ?? wallets.find((one) => !isForChannels(one)) ?? wallets[0];
 

@@ -85,7 +85,7 @@ function nextStep(app, one) {
     !app.isCutOff && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
     ...whoActs(app, one),
     awaitedRoles(request),
-    one.stage === "approved" && app.state.role === "node" && !app.state.desk && t(awaitsAbsent(one) ? "payment.approve-after" : "payment.keep-open"),
+    one.stage === "approved" && app.state.role === "node" && !app.state.desk && (awaitsAbsent(one) ? t("payment.approve-after") : !app.isCutOff && t("payment.keep-open")),
   ];
 }
 

@@ -51,7 +51,7 @@ const reasons = (wallet) => [
   wallet.frozen && !wallet.frozen_by_owner && !wallet.frozen_by?.length && t("safety.held"),
 ].filter(Boolean);
 
-const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
+export const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
 
 // Name the wallets that a freeze has left out. A phone is no member of a channel wallet, and cannot see its state.
 function othersNotice(status) {
@@ -84,7 +84,8 @@ function ownFreeze({ frozen_by: holds = [], frozen_by_owner: isByOwner }) {
 export function frozenBanner(app, status, wallet) {
   const { isBlocked, count } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : wallet.frozen ? "home.frozen-here" : "home.partly-frozen";
   const unfrozen = others(status, wallet).filter(([, isFrozen]) => !isFrozen).map(([name]) => name);
-  const unconfirmed = unfrozen.length > 0 && t("home.frozen.unconfirmed", { names: names(unfrozen.map(quoted)) });
+  const isOnlyHere = wallet.frozen && count === 1 && !issued(wallet) && !wallet.frozen_by?.length;
+  const unconfirmed = unfrozen.length > 0 && !isOnlyHere && t("home.frozen.unconfirmed", { names: names(unfrozen.map(quoted)) });
   const text = [...(wallet.frozen ? [ownFreeze(wallet)] : freezers(wallet)), t(`${key}.lead`), keepOpen(app, wallet) || unconfirmed].filter(Boolean).join(" ");
   const title = t(count > 0 ? key : "frozen.title.partly", { wallet: wallet.name });
   return (count > 0 || keepOpen(app, wallet)) && banner(isBlocked ? "frozen" : "warn", title, text, () => app.go("safety"));

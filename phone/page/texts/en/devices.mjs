@@ -20,7 +20,7 @@ export default {
   "devices.give-rules": "Set this device's rules",
 
   "devices.old-data": "This device has stopped signing",
-  "devices.old-data.text": "Its data is older than what {name} has seen. It may have been restored or copied.",
+  "devices.old-data.text": "Its data is older than what {name} has seen. If you have restored it on another device, use only that one, and delete this copy.",
   "devices.unproven": "This device cannot sign yet",
   "devices.unproven.text": "It waits for {names} to confirm that its data is up to date. Check that the other devices are on.",
   "devices.resume.why": "If you are sure that no other device has this key share, it can sign again now. Its limits then count as used up for a while.",
@@ -32,7 +32,7 @@ export default {
   "node-alarm.rollback.command": "assent quarantine show",
   "node-alarm.peer-two-lives": "Two copies of {name} have run, as when an old phone is opened after a restore, so {raiser} does not sign with it. Delete the old copy, and then trust {name} again on each other device. If you cannot explain it, freeze the wallet.",
   "node-alarm.peer-two-lives.command": "assent quarantine end --peer {name}",
-  "node-alarm.peer-rolled-back": "{name} has run from an old copy of its data and may have forgotten payments, so {raiser} does not sign with it. Ask its owner what happened, and then trust it again on each other device.",
+  "node-alarm.peer-rolled-back": "{name} has run from an old copy of its data, as when an old phone is opened after a restore, and may have forgotten payments, so {raiser} does not sign with it. Once its owner has deleted that copy, trust {name} again on each other device.",
   "node-alarm.peer-rolled-back.command": "assent quarantine end --peer {name}",
   "node-alarm.policy-outdated": "{name} was restored without the limits that were last set, so it asks about every payment. Set its limits again.",
   "node-alarm.stop-lifted": "{name} still obeys a removal or a lower limit that the other devices have undone. That is safe. Ask its owner to follow them, as its status says.",
