@@ -82,7 +82,7 @@ export default {
   "send.unit": "Unit",
   "send.available": "Available: {amount}",
   "send.available.old": "Available {ago}: {amount}",
-  "send.held": "Not enough is available now, because some coins are held for a waiting payment or are not confirmed. Wait for that, cancel it, or send less.",
+  "send.held": "Not enough is available now. Some coins are held for a waiting payment, or are not confirmed. If they would be enough, wait or cancel that payment; otherwise send less.",
   "send.max": "Max",
   "send.max.hint": "Everything that is available. The fee is taken from it.",
   "send.name": "Payee's name",
