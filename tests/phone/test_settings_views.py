@@ -285,7 +285,7 @@ def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
     phone.reads("Payments can still be signed without this device")
     phone.press("Unfreeze this device")
     phone.reads("Not frozen.")
-    phone.reads("freeze all devices from here again in 27 days")
+    phone.reads("freeze all devices from here again in 26 days 23 hours")
     phone.press("Save the backup")
     phone.at("backup")
     looked(phone, "backup")
