@@ -89,7 +89,8 @@ class QuorumSelector:
         """Return the participant indexes of the most preferred quorum among `nodes`, or None if there is none."""
         apart = job.doubts
         if apart and self._among(job, job.approving(now), apart) is None:
-            apart = set()  # some reported distrust is false or out of date
+            # Some reported distrust may be false or out of date.
+            apart = {(doubter, other) for doubter, other in apart if doubter in job.insisting}
         return self._among(job, nodes, apart)
 
     def approvers(self, job: Job, least: int, without: Container[bytes], now: Now) -> tuple[bytes, ...]:

@@ -345,6 +345,8 @@ class Sessions:
         if about in job.nodes:  # even if the session was already abandoned
             job.doubts.add((node, about))
         if session is not None and node in session.members and node not in session.psigs:
+            if about in doubts:
+                job.insisting.add(node)
             first = about in session.members and doubts <= {about}
             self.pass_over(job, session, [about if first else node], turn)
 

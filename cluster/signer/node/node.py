@@ -112,6 +112,7 @@ class Node(Handlers):
                 self._confirm_clock(turn)
             elif isinstance(answer, QuarantineEnded):
                 self.heads.end(answer.peer, turn)
+                self.signing.verdicts.judge_all(turn)  # a new verdict has a distrusted peer tried again
             elif isinstance(answer, Freeze | Thaw):
                 self.freezes.send(answer, turn)
                 self.signing.verdicts.judge_all(turn)

@@ -38,7 +38,7 @@ from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
-from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.owner_commands import Answer, QuarantineEnded
 
 
 @dataclass
@@ -274,3 +274,16 @@ def test_honest_nodes_that_each_doubt_two_others_are_found(
 
     assert len(bad.sessions) <= 4, "one more than n-t+1: whoever doubts two may be the liar, and comes last"
     assert not complaints(world)
+
+
+@pytest.mark.parametrize("minutes", [5, 60])
+def test_a_request_that_needs_a_doubted_node_is_signed_as_soon_as_the_owner_trusts_it(prepared, minutes):
+    world, wallet = prepared.world(2, 3)
+    world.stop("node2")
+    key, message = world.seats["node1"].identity.public, SignedMessage(b"", bytes(64))
+    doubt = PeerDoubted(world.now.wall_ms, key, "peer-two-lives", 0, message, message)
+    world.node("node0").beats.peers[key].doubt = doubt
+    view = world.request(wallet, payment(wallet), life_ms=86_400_000)
+    assert not world.run(lambda: view.final is not None, ms=minutes * 60_000)
+    world.answer("node0", QuarantineEnded(key))
+    assert world.run(lambda: view.final is not None, ms=10_000)
