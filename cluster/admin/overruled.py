@@ -126,10 +126,10 @@ def _overruled(signed: Transfer, own: Sequence[Transfer]) -> str:
     if signed.answer:
         return "" if signed.answer == "approved" else signed.answer
     earlier = [one for one in own if one.answer and one.wallet == signed.wallet and one.at_ms <= signed.at_ms]
-    # The policy's approval of this payment ends its own earlier refusals, but none of the owner's.
-    allowed = (one for one in own if one.is_allowed and set(one.payments) == set(signed.payments))
-    allowed_ms = max((one.at_ms for one in allowed if set(one.coins) & set(signed.coins)), default=0)
-    earlier = [one for one in earlier if one.answer != "policy" or one.at_ms >= allowed_ms]
+    if (
+        signed.is_allowed
+    ):  # only this very transaction, since a thief could request a harmless version afterwards
+        earlier = [one for one in earlier if one.answer != "policy"]
     if versions := [one for one in earlier if _is_version(signed, one)]:
         return "" if versions[-1].answer == "approved" else versions[-1].answer
     repeated = (one for one in reversed(earlier) if one.answer != "approved" and _is_repeat(signed, one))

@@ -3,13 +3,15 @@
 
 import pytest
 from msgspec import to_builtins
+from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.paper_money import POLICY
 from worlds.phone_app import PhoneApp
 
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.overruled import alarms_of
-from cluster.admin.refusals import ListRefusals
+from cluster.admin.pending import Payment
+from cluster.admin.refusals import ListRefusals, OwnView, Transfer
 from cluster.coordinator.awaited import awaited
 from cluster.protocol.requests.wallet_payloads import (
     ConfirmDraft,
@@ -169,6 +171,15 @@ def test_a_retry_that_the_policy_approves_raises_none_at_the_node_that_was_not_n
     app.serve()
     assert [payment["status"] for payment in app.pocket.payments()] == ["failed", "broadcast"]
     assert [raised_at(app.world, name) for name in nodes] == [[], [], []]
+
+
+@pytest.mark.parametrize(("count", "fee_sats"), [(1, 900_000), (50, 200)])
+def test_a_thief_cannot_end_the_alarm_with_a_harmless_version_that_the_policy_allows(count, fee_sats):
+    paid = Payment("thief", 1_000)
+    refused = Transfer("vault", "a", ("coin",), (paid,) * count, 1_000 * count, fee_sats, 1, answer="policy")
+    stolen = replace(refused, txid="b", fee_sats=fee_sats + 1, at_ms=2, answer="")
+    harmless = Transfer("vault", "c", ("coin",), (paid,), 1_000, 200, 3, is_allowed=True)
+    assert [alarm.by for alarm in alarms_of(OwnView([refused, harmless]), [stolen])] == ["policy"]
 
 
 def test_a_computers_node_lists_its_refusals_for_the_dashboard(app):
