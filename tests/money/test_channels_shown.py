@@ -30,6 +30,7 @@ from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.protocol.requests import MAX_SHOWN
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.bounds import MAX_SATS
 from cluster.protocol.requests.channel_payloads import ChannelsShown
 from cluster.protocol.wallets.channel_wallet import TRUSTED
 from lightning.gossip.graph import Graph
@@ -110,6 +111,21 @@ def test_a_token_sees_the_channels_of_its_own_wallets_only(home, pocket, host):
         assert reader.get(one).error == (503, "channel-host-invalid")
         host.status = None
         assert reader.get(one).error == (503, "channel-host-unreachable")
+
+
+def test_a_host_that_invents_an_impossible_amount_is_at_fault_and_breaks_no_answer(home, pocket, host):
+    invented = replace(host.hosted, channel=bytes(32), sats=MAX_SATS + 1)
+    host.status = replace(host.status, channels=(invented,))
+    shown = decode(encode(channels_shown(pocket.datadir, home.world.keys["client"])), ChannelsShown)
+    assert [wallet.fault for wallet in shown.wallets] == ["channel-host-invalid"]
+
+
+@pytest.mark.parametrize("field", ["sendable_msat", "receivable_msat", "height"])
+def test_a_device_refuses_a_negative_figure_that_would_break_its_home_view(home, pocket, host, field):
+    [wallet] = channels_shown(pocket.datadir, home.world.keys["client"]).wallets
+    lie = replace(wallet, listed=replace(wallet.listed, **{field: -5_000}))
+    with pytest.raises(ValueError):
+        decode(encode(ChannelsShown((lie,))), ChannelsShown)
 
 
 def test_a_host_cannot_crowd_a_certified_channel_out_of_a_phones_list(home, pocket, host):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from msgspec import convert, to_builtins
+from msgspec import ValidationError, convert, to_builtins
 
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent.events import ignore
@@ -50,6 +50,7 @@ def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> C
     """Ask the host of the channel wallet `name`. Raise PeerError if it does not answer, and Misbehaviour if it lies."""
     from assent._client.channels.book_copies import BookCopies
     from assent._client.channels.host_link import HostLink
+    from assent._client.channels.listing import invalid_account
     from assent._client.channels.successors.plans import with_renewals
     from assent._client.datadir.wallets import require_complete
     from assent._client.session import ClientSession
@@ -66,7 +67,10 @@ def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> C
             listed = with_renewals(
                 link.listing(status), status, BookCopies(datadir, wallet.wallet_id).directory
             )
-    return convert(to_builtins(listed), ChannelWallet)
+    try:
+        return convert(to_builtins(listed), ChannelWallet)
+    except ValidationError as fault:
+        raise invalid_account(fault) from None
 
 
 def viewer_has_no_channels() -> UsageError:

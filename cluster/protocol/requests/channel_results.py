@@ -10,7 +10,10 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.requests.bounds import HexText
+from cluster.protocol.messages.types import MAX_NODES, Count
+from cluster.protocol.requests.bounds import MAX_LISTED, HexText, Msat, Sats
+
+_Blocks = Annotated[int, Meta(ge=0, le=2**32)]
 
 
 class ChannelPhase(StrEnum):
@@ -147,29 +150,29 @@ class Channel(Struct, frozen=True, kw_only=True):
     id: HexText
     peer: Annotated[str, Meta(pattern=r"^[0-9a-f]{66}\Z")]
     address: str
-    sats: int
+    sats: Sats
     we_fund: bool
     phase: ChannelPhase
     is_connected: bool
     is_certified: bool
-    ours_sats: int | None
-    theirs_sats: int | None
+    ours_sats: Sats | None
+    theirs_sats: Sats | None
     has_exit: bool
-    exit_delay_blocks: int | None
+    exit_delay_blocks: _Blocks | None
     funding_txid: HexText | None
     funding_vout: int | None
-    confirmations: int
+    confirmations: _Blocks
     ending: ChannelEnding | None
     closing_txid: HexText | None
-    closing_confirmations: int
-    waiting_sats: int
-    sweep_height: int | None
-    returned_sats: int
+    closing_confirmations: _Blocks
+    waiting_sats: Sats
+    sweep_height: _Blocks | None
+    returned_sats: Sats
     trouble: str
     trouble_code: str
     condition: ChannelCondition = ChannelCondition.READY
-    sendable_msat: int = 0
-    receivable_msat: int = 0
+    sendable_msat: Msat = 0
+    receivable_msat: Msat = 0
     min_send_msat: int = 0
     min_receive_msat: int = 0
     warnings: tuple[ChannelWarning, ...] = ()
@@ -206,14 +209,14 @@ class ChannelWallet(Struct, frozen=True, kw_only=True):
     wallet: str
     node_id: str
     listens: str
-    threshold: int
-    must_stay_on: int
-    height: int
-    members: tuple[ChannelMember, ...]
-    channels: tuple[Channel, ...]
+    threshold: Count
+    must_stay_on: Count
+    height: _Blocks
+    members: Annotated[tuple[ChannelMember, ...], Meta(max_length=MAX_NODES)]
+    channels: Annotated[tuple[Channel, ...], Meta(max_length=MAX_LISTED)]
     trusted: str
-    sendable_msat: int = 0
-    receivable_msat: int = 0
+    sendable_msat: Msat = 0
+    receivable_msat: Msat = 0
     warnings: tuple[ChannelWarning, ...] = ()
 
 
