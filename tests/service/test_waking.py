@@ -12,7 +12,7 @@ import pytest
 import zmq
 from worlds.waiting import eventually
 
-from assent.service.pacing import Pacer
+from assent.service.driving import Pacer
 from assent.service.requests import OpenRequests, _Link
 
 

@@ -9,12 +9,12 @@ from dataclasses import dataclass, replace
 from assent._client.events import CoinsSpent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
-from assent._client.payments.drafting.coins import classify
+from assent._client.payments.drafting.coins import Use, classify
 from assent._client.payments.drafting.intending import check_fits, intent_coin, named_coin
-from assent._client.payments.drafting.retry_coins import for_retry
 from assent._client.payments.drafting.selection import Selector, unlocked_coins
 from assent._client.payments.fees import terms_of
 from assent._client.payments.order import Merging
+from assent._client.payments.repeats.other_clients import pending_elsewhere, spends_elsewhere
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
@@ -119,7 +119,7 @@ def draft_payment(
     if payment.kind is PaymentKind.CONSOLIDATE:
         named = [] if terms.coins else _coins(selector, required)
         return _consolidation(selector if terms.coins else selector.without_refused(), named, merging)
-    selector, required = for_retry(selector, payment, guards, required, may_add=not terms.coins)
+    selector, required = _for_retry(selector, payment, guards, required, may_add=not terms.coins)
     required = selector.conflicting(guards, required)
     inputs = _coins(selector, required)
     if payment.kind is PaymentKind.SWEEP:
@@ -204,3 +204,35 @@ def as_usage_error() -> Iterator[None]:
         yield
     except BadRequest as bad:
         raise UsageError(f"invalid payment: {bad}", code="invalid-payment") from None
+
+
+def _for_retry(
+    selector: Selector,
+    record: PaymentRecord,
+    guards: Sequence[Attempt],
+    required: Sequence[OutPoint],
+    *,
+    may_add: bool,
+) -> tuple[Selector, list[OutPoint]]:
+    """Return `selector` and `required`, with the other clients' coins that a retry needs if it `may_add` any.
+
+    An equal transaction that spends a coin of an earlier attempt may pay the same bill. The retry must conflict with it
+    too, and raises ClusterError if it cannot.
+    """
+    payment, coins, inputs = Payment(record), selector.coins, list(required)
+    if not guards or not record.replaces or payment.is_own_bill:
+        return selector, inputs
+    reserved = coins.by_use[Use.RESERVED] if may_add else []
+    taken = {it.coin.outpoint: it for it in reserved if it.height and it.coin.outpoint in coins.taken}
+    usable = {**selector.candidates, **taken}
+    for rival in spends_elsewhere(coins.wallet):
+        shared = {point for guard in guards for point in guard.inputs & rival.inputs}
+        if shared and payment.is_within(rival.payees) and rival.inputs.isdisjoint(inputs):
+            if shared.isdisjoint(usable):
+                raise pending_elsewhere(rival, "a new --key without --replaces")
+            inputs.append(min(shared & usable.keys()))
+    for guard in guards:
+        if not coins.state.graph.conflicting(guard.txid, {*selector.candidates, *inputs}):
+            inputs += sorted(guard.inputs & taken.keys())[:1]
+    needed = {point: taken[point] for point in inputs if point in taken}
+    return replace(selector, candidates={**selector.candidates, **needed}), inputs
