@@ -200,6 +200,11 @@ class Party:
         """Store `bodies` as records of the given wallet in this member's database, in one transaction."""
         self.append([note(body, wallet_id) for body in bodies])
 
+    def append_to_roster(self, entry: Body) -> None:
+        """Store a record about a change of members, and apply it to the roster store."""
+        self.append_records(entry)
+        self.need_roster_store().apply(entry)
+
     def append(self, records: Sequence[Record]) -> None:
         """Store records in one transaction. After `leave`, lock the data directory just for this write."""
         if self.left is None:

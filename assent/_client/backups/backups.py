@@ -43,7 +43,6 @@ from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.history import History, acknowledgements_last, id_of
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.records.journal import WalletRecord
-from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.device_notes import Noted, newest_notes
 from cluster.protocol.roster.roster import match_words
@@ -355,9 +354,4 @@ def _check_roster(party: Party, copy: Backup, wallet: Wallet) -> None:
 
 def _import_links(party: Party, copy: Backup, at_ms: int) -> None:
     roster_store = party.need_roster_store()
-
-    def store(entry: Body) -> None:
-        party.append_records(entry)
-        roster_store.apply(entry)
-
-    accept(roster_store, Offer(acknowledgements_last(copy.links)), at_ms, store)
+    accept(roster_store, Offer(acknowledgements_last(copy.links)), at_ms, party.append_to_roster)

@@ -17,7 +17,6 @@ from cluster.process.clock import system_clock
 from cluster.process.config import read_config
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
 
 if TYPE_CHECKING:
@@ -81,13 +80,9 @@ def store_members_file(datadir: DataDir, text: str) -> None:
     with with_roster(datadir) as party:
         roster_store = party.need_roster_store()
         offer = read_members_file(text, roster_store)
-
-        def store(entry: Body) -> None:
-            party.append_records(entry)
-            roster_store.apply(entry)
-
         takes_all = party.config.role in {"node", "person", "coordinator"}
-        accept(roster_store, offer if takes_all else Offer(offer.links), system_clock().wall_ms, store)
+        taken = offer if takes_all else Offer(offer.links)
+        accept(roster_store, taken, system_clock().wall_ms, party.append_to_roster)
 
 
 def catch_up(client: ClientSession) -> MembersShown:

@@ -32,7 +32,6 @@ from cluster.protocol.members.history import History
 from cluster.protocol.members.thefts import deposit_warning
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet, finished
 from cluster.signer.judge.profiles import Texts
@@ -191,12 +190,7 @@ def _enter_roster(party: Party, bundle: SignedMessage, progress: Progress) -> No
 def _follow_links(party: Party, bundle: SignedMessage, progress: Progress) -> None:
     roster_store = party.need_roster_store()
     before = roster_store.history.current
-
-    def store(entry: Body) -> None:
-        party.append_records(entry)
-        roster_store.apply(entry)
-
-    for fault in dict.fromkeys(follow_links(bundle, roster_store, store)):
+    for fault in dict.fromkeys(follow_links(bundle, roster_store, party.append_to_roster)):
         progress(NodeNotice(f"a change of members in the bundle was left out: {fault}"))
     party.roster = roster_store.roster
     for epoch in reversed(

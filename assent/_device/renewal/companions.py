@@ -21,7 +21,6 @@ from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.exchange import Offer, accept, everything
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Member
-from cluster.protocol.records.log import Body
 from cluster.protocol.roster.public_part import write_public_part
 
 __all__ = ["due_companions", "renew_companions", "share_roster_store", "write_keys"]
@@ -61,12 +60,8 @@ def renew_companions(datadir: DataDir, passphrase: bytes) -> None:
 def share_roster_store(source: RosterStore, party: Party) -> None:
     """Store what a stopped party lacks of another roster store on its device. A client takes only the links."""
     roster_store, offer = party.need_roster_store(), everything(source)
-
-    def store(entry: Body) -> None:
-        party.append_records(entry)
-        roster_store.apply(entry)
-
-    accept(roster_store, Offer(offer.links) if party.config.role == "client" else offer, now().wall_ms, store)
+    taken = Offer(offer.links) if party.config.role == "client" else offer
+    accept(roster_store, taken, now().wall_ms, party.append_to_roster)
 
 
 def write_keys(party: Party, member: Member, seed: Seed, sealed: bytes) -> None:

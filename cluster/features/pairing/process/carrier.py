@@ -28,7 +28,6 @@ from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.members import Held
 from cluster.protocol.messages.unsigned import UNSIGNED, Carried, read_unsigned
-from cluster.protocol.records.log import Body
 from cluster.signer.node.owner_commands import MembersImported
 
 if TYPE_CHECKING:
@@ -114,13 +113,8 @@ def carry(party: Party, keys: ConnectionKeys) -> frozenset[Held] | None:
     address, roster_store = named_carrier(party.datadir), party.need_roster_store()
     if address is None:
         return None
-
-    def store(entry: Body) -> None:
-        party.append_records(entry)
-        roster_store.apply(entry)
-
     with closing(Carrier(address, roster_store, keys.transport().secret, party.config.socks)) as carrier:
-        carrier.exchange(store)
+        carrier.exchange(party.append_to_roster)
     if not is_awaited(roster_store, address.key):
         party.datadir.carrier_file.unlink(missing_ok=True)
     return carrier.inventory
