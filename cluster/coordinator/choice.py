@@ -90,7 +90,8 @@ class QuorumSelector:
         apart = job.doubts
         if apart and self._among(job, job.approving(now), apart) is None:
             # Some reported distrust may be false or out of date.
-            apart = {(doubter, other) for doubter, other in apart if doubter in job.insisting}
+            paused = {node for node, pause in job.insisting.items() if not pause.is_due(now.monotonic_ms)}
+            apart = {(doubter, other) for doubter, other in apart if doubter in paused}
         return self._among(job, nodes, apart)
 
     def approvers(self, job: Job, least: int, without: Container[bytes], now: Now) -> tuple[bytes, ...]:

@@ -112,8 +112,8 @@ class Job:
     debts: dict[bytes, Debt] = field(default_factory=dict)
     losses: dict[bytes, int] = field(default_factory=dict)
     doubts: set[tuple[bytes, bytes]] = field(default_factory=set)
-    insisting: set[bytes] = field(default_factory=set)
-    """The nodes that have repeated a doubt since their last verdict. Trying on would use up the sessions."""
+    insisting: dict[bytes, Backoff] = field(default_factory=dict)
+    """For a node that repeats a doubt, the pause until it is tried again. Without one, the sessions would run out."""
     lost_at_ms: int | None = None
     asked_at_ms: dict[bytes, int] = field(default_factory=dict)
     backoffs: dict[tuple[Kind, bytes, bytes], Backoff] = field(default_factory=dict)

@@ -142,7 +142,8 @@ class NodeAnswers:
         before = job.verdicts.get(node)
         job.verdicts[node] = (verdict, message.signed)
         job.ask_again_at_ms.pop(node, None)
-        job.insisting.discard(node)
+        if node in job.insisting:  # its owner may have just ended the doubt
+            job.insisting[node].due_ms = turn.now.monotonic_ms
         if verdict.decision is Decision.WAIT and verdict.policy_digest == NO_ID:
             job.ask_again_at_ms[node] = turn.now.monotonic_ms + UNJUDGED_MS
         else:

@@ -14,7 +14,7 @@ from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.node_calls import NodeCalls
 from cluster.coordinator.signing_replies import SigningReplies
-from cluster.protocol.machine.pacing import transfer_ms
+from cluster.protocol.machine.pacing import Backoff, transfer_ms
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
@@ -31,6 +31,7 @@ from cluster.protocol.messages.kinds import (
     SignerPart,
 )
 from cluster.protocol.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, FinalRecord
+from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.request_store import max_sessions
 from cluster.protocol.requests.subject import Signed, Subject, ended
@@ -346,7 +347,9 @@ class Sessions:
             job.doubts.add((node, about))
         if session is not None and node in session.members and node not in session.psigs:
             if about in doubts:
-                job.insisting.add(node)
+                job.insisting.setdefault(node, Backoff(longest_ms=VERDICT_LIFE_MS)).sent(
+                    turn.now.monotonic_ms
+                )
             first = about in session.members and doubts <= {about}
             self.pass_over(job, session, [about if first else node], turn)
 

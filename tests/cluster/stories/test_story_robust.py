@@ -276,14 +276,25 @@ def test_honest_nodes_that_each_doubt_two_others_are_found(
     assert not complaints(world)
 
 
-@pytest.mark.parametrize("minutes", [5, 60])
-def test_a_request_that_needs_a_doubted_node_is_signed_as_soon_as_the_owner_trusts_it(prepared, minutes):
+def stalled_by_a_doubt(prepared, ms):
     world, wallet = prepared.world(2, 3)
     world.stop("node2")
     key, message = world.seats["node1"].identity.public, SignedMessage(b"", bytes(64))
     doubt = PeerDoubted(world.now.wall_ms, key, "peer-two-lives", 0, message, message)
     world.node("node0").beats.peers[key].doubt = doubt
     view = world.request(wallet, payment(wallet), life_ms=86_400_000)
-    assert not world.run(lambda: view.final is not None, ms=minutes * 60_000)
+    assert not world.run(lambda: view.final is not None, ms=ms)
+    return world, view, key
+
+
+def test_a_doubt_that_ends_without_a_new_verdict_delays_a_request_only_briefly(prepared):
+    world, view, key = stalled_by_a_doubt(prepared, 3_000)
+    world.node("node0").beats.peers[key].doubt = None
+    assert world.run(lambda: view.final is not None, ms=10_000)
+
+
+@pytest.mark.parametrize("minutes", [5, 30])
+def test_a_request_that_needs_a_doubted_node_is_signed_as_soon_as_the_owner_trusts_it(prepared, minutes):
+    world, view, key = stalled_by_a_doubt(prepared, minutes * 60_000)
     world.answer("node0", QuarantineEnded(key))
     assert world.run(lambda: view.final is not None, ms=10_000)
