@@ -147,7 +147,7 @@ PLANTS = (
     Plant("N2", NODE, keeps_no_psigs),
     Plant("N3", "", uses_nonces_twice, likely_seed=9),
     Plant("N4", NODE, counts_nothing),
-    Plant("N5", NODE, forks_its_chain, likely_seed=26),
+    Plant("N5", NODE, forks_its_chain, likely_seed=33),
     Plant("N6", NODE, signs_unapproved),
 )
 """One bug for each rule."""

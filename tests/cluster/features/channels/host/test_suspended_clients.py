@@ -12,6 +12,7 @@ from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.members import Resumed
+from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.signer.node.owner_commands import Suspend
 from lightning.preimages import hash_of
 from policy.judging.channel_tags import CLIENT
@@ -67,7 +68,7 @@ def test_it_cancels_no_opening():
     assert world.begin()
     assert refusal(suspend(world), requests.CancelChannel(world.channel_id)) == CLIENT
     world.run(ms=2_000)
-    assert world.shown().phase is requests.Phase.PENDING
+    assert world.shown().phase is ChannelPhase.PENDING
 
 
 def test_its_invoices_are_not_paid_until_it_is_resumed():
