@@ -1,7 +1,6 @@
 # tier: all
 """The export, the history and the balance of a channel wallet agree with the chain and with the peer."""
 
-import asyncio
 import os
 import sys
 from types import SimpleNamespace
@@ -18,7 +17,8 @@ from assent.phone.reports import overview
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS
 from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.protocol.accounts import Settlement
-from cluster.features.phone.device.first_device import FirstDevice
+from cluster.features.phone.device.first_device import OVERVIEW, FirstDevice, OverviewRecord
+from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.wallet_payloads import Overview
 from lightning.bolt3.tx import Input, Output, Tx
@@ -253,19 +253,8 @@ def test_other_devices_get_the_sums_and_the_moves(story, monkeypatch):
     with purse.opened() as (_, wallet):
         answers = {Overview: overview(wallet, "", 5)}
 
-    async def ask(first, wallet, wish, kind):
-        return b"", answers[kind]
-
-    async def commit(**changes):
-        things.update(changes["things"])
-
-    monkeypatch.setattr(FirstDevice, "ask", ask)
-    journal, host = (
-        SimpleNamespace(things=things, commit=commit),
-        SimpleNamespace(now=lambda: story.cluster.now),
-    )
-    phone = FirstDevice(None, journal, host, None)
-    asyncio.run(phone.refresh(story.cluster.wallet))
+    things[OVERVIEW + story.cluster.wallet.wallet_id.hex()] = encode(OverviewRecord(0, answers[Overview]))
+    phone = FirstDevice(None, SimpleNamespace(things=things), None, None)
     assert [entry["stage"] == "moved" for entry in phone.cached(story.cluster.wallet)["history"]] == [
         True,
         True,

@@ -315,7 +315,7 @@ def test_a_swap_is_offered_and_then_keeps_the_channels_from_paying(purse, cluste
     def away(*_, **__):
         raise NoQuorum("away")
 
-    monkeypatch.setattr("assent._client.signing.signing.ask", away)
+    monkeypatch.setattr("assent._client.payments.driving.signer.Signer.request", away)
     payable = cluster.peer_invoice(20_000_000)[0]
     swap = purse("pay", payable, "--provider", provider.url, fails=6)["payment"]
     assert purse("pay", payable, fails=6)["payment"]["id"] == swap["id"]

@@ -297,7 +297,7 @@ def test_a_swap_that_can_still_pay_keeps_the_channels_from_the_address(purse, se
     def away(*_, **__):
         raise NoQuorum("away")
 
-    monkeypatch.setattr("assent._client.signing.signing.ask", away)
+    monkeypatch.setattr("assent._client.payments.driving.signer.Signer.request", away)
     words = "pay", server.address, "20000sat"
     with Provider(lambda: purse.node.follow().height) as provider:
         swap = purse(*words, "--provider", provider.url, fails=6)["payment"]
