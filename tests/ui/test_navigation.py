@@ -112,7 +112,8 @@ PHONE_HOME = """Promise.all(
       wallets: [{ name: "daily", stage: "complete" }], resharings: [], alarms: [], changes: [], members: [], payees: [],
     };
   };
-  const phone = { act: async () => ({ alarms: [], wallets: [] }), addEventListener() {} };
+  const act = async (_, { pairs = [] } = {}) => ({ alarms: [], wallets: [], stages: pairs.map(() => "delayed") });
+  const phone = { act, addEventListener() {} };
   const chores = { every() {}, reset() { resets++; } };
   const app = { state: { desk: true, name: "home" }, again() {}, has() {}, ask: reply, phone, chores };
   app.go = (name, args) => { window.at = { name, args }; };
