@@ -126,9 +126,8 @@ def _overruled(signed: Transfer, own: Sequence[Transfer]) -> str:
     if signed.answer:
         return "" if signed.answer == "approved" else signed.answer
     earlier = [one for one in own if one.answer and one.wallet == signed.wallet and one.at_ms <= signed.at_ms]
-    if (
-        signed.is_allowed
-    ):  # only this very transaction, since a thief could request a harmless version afterwards
+    # Only this very transaction counts, since a thief could request a harmless version afterwards.
+    if signed.is_allowed:
         earlier = [one for one in earlier if one.answer != "policy"]
     if versions := [one for one in earlier if _is_version(signed, one)]:
         return "" if versions[-1].answer == "approved" else versions[-1].answer

@@ -347,9 +347,8 @@ class Sessions:
             job.doubts.add((node, about))
         if session is not None and node in session.members and node not in session.psigs:
             if about in doubts:
-                job.insisting.setdefault(node, Backoff(longest_ms=VERDICT_LIFE_MS)).sent(
-                    turn.now.monotonic_ms
-                )
+                pause = job.insisting.setdefault(node, Backoff(longest_ms=VERDICT_LIFE_MS))
+                pause.sent(turn.now.monotonic_ms)
             first = about in session.members and doubts <= {about}
             self.pass_over(job, session, [about if first else node], turn)
 

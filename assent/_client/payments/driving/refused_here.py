@@ -74,9 +74,8 @@ def withdraw_if_refused(
         return
     barred, nodes = barred_parties(party.datadir), party.need_roster().nodes
     name = next((node.name for node in nodes if node.name in refusers and node.identity not in barred), "")
-    if name and (
-        planner := plan_withdrawal(wallet, request_id.hex(), f"it was refused on {name}, and withdrawn")
-    ):
+    detail = f"it was refused on {name}, and withdrawn"
+    if name and (planner := plan_withdrawal(wallet, request_id.hex(), detail)):
         with suppress(Refused):  # it was signed or stopped meanwhile
             if is_shared_withdrawal(wallet, plan := planner(None)):
                 commit(wallet, plan, planner, authority, was_shown=False)
