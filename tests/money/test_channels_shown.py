@@ -172,6 +172,7 @@ def test_the_running_service_lists_the_channels_for_a_command_without_the_passph
     with control_socket_of(pocket):
         served = listed()
         assert served == listed(*PASS) and served[1]["channels"][0]["id"] == host.id
+        assert served[1]["trusted"] == TRUSTED
         host.status = replace(
             host.status, awake=(0, 1, 2), channels=(replace(host.hosted, is_connected=False),)
         )
