@@ -1,0 +1,137 @@
+"""Words for a terminal who a payment pays, and leads a batch with what has changed."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+from cluster.admin.dates import local_date
+from cluster.errors import one_line
+from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.payees.shown import MAX_UNSUMMED, KnownPayee, Payment, changed_first
+from policy.profile.wording import sats
+
+__all__ = ["REQUESTER", "claim_line", "is_warning", "payee_lines", "payment_lines"]
+
+REQUESTER = "the requester says"
+
+_WARNING = re.compile(r" *(NEW|NOT CONFIRMED|LOOK-ALIKE|REMOVED|OTHER ADDRESS|UNUSUAL AMOUNT|CHECK)\b")
+
+_SUMMED = {
+    PayeeStatus.LISTED: "listed",
+    PayeeStatus.OURS: "of our own wallets",
+    PayeeStatus.CONTACT: "among your contacts",
+    PayeeStatus.PAID: "paid before",
+    None: "for data",
+}
+
+
+def payment_lines(
+    payments: Sequence[Payment],
+    described: Mapping[int, Sequence[str]],
+    *,
+    source: str = REQUESTER,
+    lists_all: bool = False,
+) -> list[str]:
+    """Return the lines about all payees. A batch leads with those that need attention, and sums up the others.
+
+    `described` has each payment's own lines, by its place in `payments`. `source` introduces a claimed name.
+    """
+    places = {id(payment): place for place, payment in enumerate(payments)}
+
+    def lines_of(group: Sequence[Payment]) -> Iterator[str]:
+        for payment in group:
+            first, *details = described[places[id(payment)]]
+            yield from (first, *(f"  {line}" for line in payee_lines(payment, source)), *details)
+
+    changed, usual = changed_first(payments), [payment for payment in payments if not payment.attention]
+    if len(payments) <= MAX_UNSUMMED:
+        return [*lines_of(changed), *lines_of(usual)]
+    lead = f"CHECK {len(changed):,} of these {len(payments):,} payees, for what is new or has changed:"
+    lines = [lead, *lines_of(changed)] if changed else []
+    if usual:
+        lines.append(_summary(usual, has_changed=bool(changed), lists_all=lists_all))
+    return [*lines, *lines_of(usual if lists_all else ())]
+
+
+def payee_lines(payment: Payment, source: str = REQUESTER) -> Iterator[str]:
+    """Yield what this device knows of a payee, and only then what is claimed, so that no claim can stand in for it."""
+    if payment.status is not None:
+        yield _status_line(payment)
+    if payment.unverified_name and payment.unverified_name != payment.name:
+        yield claim_line("payee", payment.unverified_name, source)
+    if payment.namesake is not None:
+        moved = "; the requester says that it has changed" if payment.said_to_have_moved else ""
+        yield f"OTHER ADDRESS: {_namesake_words(payment.namesake)}{moved}"
+    if payment.is_unusual:
+        before = f"it last got {sats(payment.last_sats)}" if payment.last_sats else "unlike its last ones"
+        yield f"UNUSUAL AMOUNT: {before}"
+
+
+def claim_line(what: str, text: str, source: str = REQUESTER) -> str:
+    """Return a text that nobody has verified, marked as such."""
+    return f"{source}: {what} {_quoted(text)} (unverified)"
+
+
+def is_warning(line: str) -> bool:
+    """Return True for a line from this module that warns."""
+    return bool(_WARNING.match(line))
+
+
+def _status_line(payment: Payment) -> str:
+    kind = "ADDRESS" if payment.to.isalnum() else "PAYEE"
+    count = "once" if payment.times_paid == 1 else f"{payment.times_paid:,} times"
+    paid = f"paid {count} before, last on {local_date(payment.last_paid_ms)}" if payment.times_paid else ""
+    match payment.status:
+        case PayeeStatus.OURS:
+            return f"our wallet {one_line(payment.name)}" if payment.name else "one of our wallets"
+        case PayeeStatus.LISTED:
+            listed = f"the listed payee {_quoted(payment.name)}" if payment.name else "a listed payee"
+            return f"{listed}; {paid}" if paid else listed
+        case PayeeStatus.CONTACT:
+            return f"your contact {_quoted(payment.name)}{paid and f'; {paid}'}"
+        case PayeeStatus.PAID:
+            return paid
+        case PayeeStatus.REMOVED:
+            return "REMOVED: this payee was disallowed, and is not listed again"
+        case PayeeStatus.LOOK_ALIKE if (other := payment.resembles) is not None:
+            return f"LOOK-ALIKE: a new address that resembles {_whose(other)}, {other.to}"
+        case PayeeStatus.UNCONFIRMED:
+            return "NOT CONFIRMED: fewer than two nodes have said who this is, so treat it as new"
+        case _:
+            return f"NEW {kind}: it is not listed, and no approved payment to it is known"
+
+
+def _namesake_words(other: KnownPayee) -> str:
+    match other.status:
+        case PayeeStatus.OURS:
+            return f"{one_line(other.name)} is the name of one of our wallets, and this address is not its"
+        case PayeeStatus.LISTED:
+            return f"the listed payee {_quoted(other.name)} has {other.to}"
+        case PayeeStatus.CONTACT:
+            return f"your contact {_quoted(other.name)} has {other.to}"
+        case PayeeStatus.PAID:
+            return f"the last payment to {_quoted(other.name)} went to {other.to}"
+        case _:
+            return "a node knows that name by another address, which no second node confirms"
+
+
+def _whose(other: KnownPayee) -> str:
+    name = f" {_quoted(other.name)}" if other.name else ""
+    if other.status is PayeeStatus.PAID:
+        return f"one that was paid before{name and f' as{name}'}"
+    return f"that of {'your contact' if other.status is PayeeStatus.CONTACT else 'the listed payee'}{name}"
+
+
+def _summary(usual: Sequence[Payment], *, has_changed: bool, lists_all: bool) -> str:
+    counts = Counter(payment.status for payment in usual)
+    kinds = ", ".join(f"{counts[status]:,} {words}" for status, words in _SUMMED.items() if counts[status])
+    whom = f"{len(usual):,} {'more ' * has_changed}payee{'s' * (len(usual) != 1)}"
+    total = sats(sum(payment.amount_sats for payment in usual))
+    return f"nothing new for {whom}, with {total} ({kinds}){':' if lists_all else '; --verbose lists them'}"
+
+
+def _quoted(text: str) -> str:
+    # A closing quote or a run of spaces would let the text end its own line, and imitate the next one.
+    return "“" + one_line(re.sub(" +", " ", text).replace("“", '"').replace("”", '"')) + "”"
