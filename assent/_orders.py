@@ -10,14 +10,25 @@ from assent._client.channels.payments.choosing import Via
 from assent._client.parsing.payees import listed_payees
 from assent._client.parsing.values import rate_kvb
 from assent._client.payments.commands.intents import decode_intent
+from assent._client.payments.events import TextNotStored
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Intending, Order
 from assent._client.payments.planning.unstored import reading_bill
 from assent._client.payments.repeats.repeats import exact_id
 from assent._client.syncing.state import SyncedWallet
+from cluster.protocol.inputs.link_texts import link_note, link_warnings
 from cluster.protocol.records.payments import PaymentKind
 
-__all__ = ["Payees", "check_payees", "completed", "fee_of", "intending_of", "order_of", "way_of"]
+__all__ = [
+    "Payees",
+    "check_payees",
+    "completed",
+    "fee_of",
+    "intending_of",
+    "order_of",
+    "way_of",
+    "with_link_texts",
+]
 
 Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
 """One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
@@ -91,4 +102,13 @@ def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
     with reading_bill(order, (to for to, _, _ in listed)):
         payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
         replaces = None if order.replaces is None else exact_id(wallet.ledger, order.replaces)
+        order = with_link_texts(order, wallet, [(to, name) for to, _, name in listed])
         return replace(order.paying(payees), replaces=replaces)
+
+
+def with_link_texts(order: Order, wallet: SyncedWallet, payees: Sequence[tuple[str, str]]) -> Order:
+    """Return the order with the note that its link gives it, and warn of what is lost of these texts and names."""
+    note, network = link_note([to for to, _ in payees], order.note), wallet.book.wallet.network
+    for warning in link_warnings(payees, note, network, by_lightning=order.kind is PaymentKind.INVOICE):
+        wallet.progress(TextNotStored(warning))
+    return replace(order, note=note)

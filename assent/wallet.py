@@ -55,7 +55,16 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet
 from assent._client.tokens.connections import AppLimits, create_connection
 from assent._client.tokens.tokens import TokenOrder, parse_scopes
-from assent._orders import Payees, check_payees, completed, fee_of, intending_of, order_of, way_of
+from assent._orders import (
+    Payees,
+    check_payees,
+    completed,
+    fee_of,
+    intending_of,
+    order_of,
+    way_of,
+    with_link_texts,
+)
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
@@ -461,6 +470,7 @@ class Wallet(WalletAccess):
         self._prepare()
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
+            order = with_link_texts(order, command.wallet, [(invoice, "")])
             if names_source(invoice, skips_address=True):
                 from assent._client.channels.payments.sources import sourced_order
 

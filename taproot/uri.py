@@ -14,7 +14,8 @@ _AMOUNT = re.compile(r"(?P<whole>[0-9]{0,16})(?:\.(?P<part>[0-9]{0,8})0*)?")
 _ESCAPES = re.compile(r"(?:%[0-9A-Fa-f]{2})+")
 _ADDRESS_KEYS = ("bc", "tb", "bcrt")
 _SINGLE_KEYS = ("amount", "label", "message")
-_KNOWN_KEYS = (*_ADDRESS_KEYS, *_SINGLE_KEYS, "lightning", "lno")
+_LIGHTNING_KEYS = ("lightning", "lno")
+_KNOWN_KEYS = (*_ADDRESS_KEYS, *_SINGLE_KEYS, *_LIGHTNING_KEYS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +27,7 @@ class PaymentLink:
         sats: the requested amount, or None if the link leaves it to the payer.
         invoice: the Lightning invoice (BOLT 11), or "".
         other_keys: the parameters that were ignored, such as `sp` for a silent payment address.
+        repeated_keys: `lightning` or `lno`, if the link has several, of which only the first is read.
     """
 
     addresses: tuple[str, ...]
@@ -35,6 +37,7 @@ class PaymentLink:
     other_keys: frozenset[str]
     message: str = ""
     offer: str = ""
+    repeated_keys: frozenset[str] = frozenset()
 
 
 def is_link(text: str) -> bool:
@@ -58,9 +61,10 @@ def read_link(text: str) -> PaymentLink:
         sats=_sats(first.get("amount", "")),
         label=first.get("label", ""),
         invoice=first.get("lightning", ""),
-        other_keys=frozenset(values).difference(_KNOWN_KEYS),
+        other_keys=frozenset(values).difference(_KNOWN_KEYS, [""]),
         message=first.get("message", ""),
         offer=first.get("lno", ""),
+        repeated_keys=frozenset(key for key in _LIGHTNING_KEYS if len(set(values.get(key, ()))) > 1),
     )
 
 

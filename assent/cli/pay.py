@@ -26,6 +26,7 @@ from assent._client.signing.forbidden import name_row
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, choose_half, pay_over_lightning
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
+from assent.cli.money.link_texts import warn_of_links, with_link_note
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.payee_texts import showing_delivered
 from assent.cli.money.paying import approving_here, paying, read_with_names, unpaid_on_usage_error
@@ -235,6 +236,7 @@ def _pay_here(call: Call, typed: _Typed, order: Order, options: InvoiceOptions, 
         ):
             if is_link and typed.batch is None and not (order.intent or order.life_ms or order.may_queue):
                 asked, order, options = choose_half(command, asked, order, options)
+            warn_of_links(call.output, order, asked, typed.payees, command.wallet.book.wallet.network)
             if asked.payees:
                 with _naming_forbidden(asked):
                     _pay_on_chain(call, command, order, typed.out, dry_run=typed.dry_run)
@@ -262,6 +264,7 @@ def _read_bill(call: Call, command: PaymentCommand, order: Order, given: _Typed)
         ):
             raise unclear_name(name, "was the name of a Bitcoin address in an earlier payment")
         order = order.with_link(typed[0], network) if asked.invoice else order.paying(asked.payees)
+    order = with_link_note(call.output, order, asked, typed)
     command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
     command.has_rows = has_file
     return asked, order

@@ -289,6 +289,7 @@ class PaymentReply(Struct, frozen=True):
 
     payment: PaymentInfo
     outcome: Outcome | None
+    warnings: tuple[str, ...] = ()
 
 
 class PaymentList(Struct, frozen=True):

@@ -322,13 +322,14 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "": "A payment after a request.",
         "payment": "The payment.",
         "outcome": "Its status in short.",
+        "warnings": "What the request's `bitcoin:` links say that is neither used nor stored.",
     },
     "PaymentRequest": {
         "": "A payment to make.",
         "key": "Your own name for the payment, such as a withdrawal's id: printable characters. A repeat with the "
         "same outputs returns the same payment, and its other fields are ignored.",
         "outputs": "The payees.",
-        "note": "Shown to the approvers, marked as unverified.",
+        "note": "Shown to the approvers, marked as unverified. By default, the `message` of the only payee's link.",
         **_FEE,
         "batch": "Wait for other payments of this token, and share a transaction with them.",
         "replaces": "The id or key of a stopped payment that this one retries. At most one of the two is mined.",
@@ -347,6 +348,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "verdicts": "What each node that can sign it would decide.",
         "trouble": "Why the nodes could not be asked; otherwise empty.",
         "refused": "So many nodes would refuse it that the others cannot sign.",
+        "warnings": "What its `bitcoin:` links say that would be neither used nor stored.",
     },
     "PreviewRequest": {"": "A payment to preview.", "outputs": "The payees.", **_FEE, **_INTENT},
     "Reason": {

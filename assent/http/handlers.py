@@ -42,7 +42,7 @@ from assent.http.commits import Commits
 from assent.http.exporting import Exporter
 from assent.http.intake import Intake
 from assent.http.invoice_intake import InvoiceIntake
-from assent.http.links import check_link, has_link
+from assent.http.links import check_link, has_link, names_link, unused_parts
 from assent.http.loop_outs import loop_out_with_id, start_for_token
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, intending_of, preview_order
@@ -206,6 +206,9 @@ class Handlers:
     ) -> Reply:
         """Queue a payment, or return the one that has its key."""
         given = call.given
+        warnings: tuple[str, ...] = ()
+        if names_link(given):
+            warnings = await self._reads.run(call.wallet, call.token, partial(unused_parts, given))
         if isinstance(given, bodies.InvoicePaymentRequest) and names_source(
             given.invoice, skips_address=True
         ):
@@ -215,7 +218,8 @@ class Handlers:
                 check = partial(check_link, self._client, call.token, given)
                 await self._links.run(call.wallet, call.token, check)
             accepted = await self._intake.submit(call.wallet, call.token, given)
-        return Reply(_with_outcome(accepted.payment, call.token), 201 if accepted.is_new else 200)
+        reply = msgspec.structs.replace(_with_outcome(accepted.payment, call.token), warnings=warnings)
+        return Reply(reply, 201 if accepted.is_new else 200)
 
     pay_invoice = create_payment
 
@@ -319,6 +323,7 @@ class Handlers:
             order = preview_order(wallet, call.given)
             plan = PaymentPlanner(self._client.synced(wallet), order)()
             draft = preview_plan(self._client.session(wallet), wallet, plan)
+            draft = msgspec.structs.replace(draft, warnings=unused_parts(call.given, wallet))
             return draft if Scope.READ in call.token.scopes else msgspec.structs.replace(draft, labels=())
 
         return Reply(await self._chain.run(call.wallet, call.token, preview))

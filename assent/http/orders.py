@@ -15,6 +15,7 @@ from assent._client.payments.order import Intending, Order
 from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
 from cluster.errors import UsageError
+from cluster.protocol.inputs.link_texts import link_note
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.records.tokens import TokenRecord
 
@@ -27,7 +28,7 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
         PaymentKind.PAY,
         fee=fee_of(request.fee_rate, request.within),
         key=request.key,
-        note=request.note,
+        note=link_note([output.address for output in request.outputs], request.note),
         replaces=request.replaces,
         origin=Origin.TOKEN,
         device=token.name,
@@ -47,9 +48,8 @@ def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaym
 
 def keyed_order(token: TokenRecord, request: InvoicePaymentRequest) -> Order:
     """Return the order for a Lightning payment, still without a payee."""
-    return Order(
-        PaymentKind.INVOICE, key=request.key, note=request.note, origin=Origin.TOKEN, device=token.name
-    )
+    note = link_note([request.invoice], request.note)
+    return Order(PaymentKind.INVOICE, key=request.key, note=note, origin=Origin.TOKEN, device=token.name)
 
 
 def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:

@@ -142,6 +142,17 @@ def test_a_preview_has_the_fee_and_the_verdicts_and_stores_nothing(api: PaperApi
     assert api.log_head() == head
 
 
+def test_a_links_message_is_the_note_and_its_unused_parts_are_warnings(client: ApiClient) -> None:
+    outputs = [{"address": f"bitcoin:{FRIEND}?message=Order%2012&pj=x", "sats": 20_000}]
+    [warning] = client.post("previews", {"outputs": outputs, "fee_rate": 3})["warnings"]
+    assert "`pj`" in warning
+    queued = client.post("payments", {"key": "linked", "outputs": outputs, "fee_rate": 3})
+    assert (queued["payment"]["note"], queued["warnings"]) == ("Order 12", [warning])
+    noted = client.post("payments", {"key": "noted", "outputs": outputs, "fee_rate": 3, "note": "May"})
+    assert noted["payment"]["note"] == "May"
+    assert "Order 12" in noted["warnings"][0]
+
+
 def test_only_a_token_that_may_read_sees_the_labels_of_a_preview(pocket: ServedPocket, api: PaperApi) -> None:
     for coin in pocket("coins")["coins"]:
         pocket("label", coin["coin"], "customer 7")

@@ -81,7 +81,7 @@ def test_row_07_a_commented_out_row_is_refused():
     [
         ("address,amount\n@A,1000sat\n@B,1000sat\n@A,2000sat\n", ["line 4", "line 2"]),
         ("address,amount,name\n@A,1000sat,May\n@A,1000sat,June\n", ["line 3", "line 2"]),
-        ("no,address,amount\n#101,@A,1000sat\n102,@B,1000sat\n", ["line 2"]),
+        ("no,address,amount\n#1,@A,1000sat\n2,@B,1000sat\n", ["line 2"]),
         ("name,address,amount\nAda,@A,1000sat\nBen,,\n", ["line 3"]),
         ("address,amount\n@A,1000sat\n@B,1000sat\n,2000sat\n", ["line 4"]),
     ],
@@ -119,7 +119,7 @@ def test_row_19_ordinary_exports_are_read(name):
 )
 def test_row_19_other_layouts_are_read(saved, text):
     assert paid(saved(text)) == BOTH
-    assert len(read(saved(text)).warnings) == ("(USD)" in text or "amount,note" in text)
+    assert len(read(saved(text)).warnings) == ("(USD)" in text or "note" in text)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])

@@ -39,13 +39,17 @@ def pairs(payees):
 
 def batch(text):
     _, found = uploaded_payees(content(text), "f.csv", NET)
-    return pairs(found.payees), [it for it in found.warnings if not re.search("columns? .* not read", it)]
+    return pairs(found.payees), about_addresses(found.warnings)
 
 
 def payee_file(text):
     warnings = []
     scripts = parse_payees(content(text), "f.csv", NET, warnings.append)
-    return {script_to_address(script, NET) for script in scripts}, warnings
+    return {script_to_address(script, NET) for script in scripts}, about_addresses(warnings)
+
+
+def about_addresses(warnings):
+    return [warning for warning in warnings if not re.search("columns? .* not read", warning)]
 
 
 @pytest.mark.parametrize(
@@ -113,7 +117,7 @@ def test_the_page_gets_the_warnings_of_a_chosen_file(tmp_path):
     )
     change = SimpleNamespace(old_text=old, old_base="", text=new, base="")
     files = [{"name": "f.csv", "data": base64.b64encode(data).decode()}]
-    [warning] = review_files({"files": files}, change, "regtest")["file_warnings"]
+    [warning] = about_addresses(review_files({"files": files}, change, "regtest")["file_warnings"])
     assert BEN in warning
 
 

@@ -25,8 +25,8 @@ from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.bip329 import MAX_LABEL_CHARS
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import MAX_LABEL_CHARS
 from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
 from cluster.protocol.members.thefts import deposit_warning

@@ -21,8 +21,8 @@ from assent.events import ignore
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.bip329 import LabelImport, canonical_ref, label_type
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import LabelImport, canonical_ref, label_type
 from cluster.protocol.inputs.destinations import names_invoice
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.inputs.text import TextError, lines_of

@@ -8,23 +8,19 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
-from assent._client.parsing.batch_columns import (
-    BITCOIN_NAME,
-    COUNTER_HEADERS,
-    OTHER_CURRENCY,
-    Columns,
-    split_unit,
-)
+from assent._client.parsing.batch_columns import BITCOIN_NAME, OTHER_CURRENCY, Columns, split_unit
 from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.inputs.link_texts import payee_warnings
 from cluster.protocol.inputs.sources import linked_source
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table, read_table, words_of
 from cluster.protocol.inputs.text import MAX_WARNINGS, Kept, TextError
 from cluster.protocol.inputs.unread_addresses import unread_warnings
+from cluster.protocol.inputs.unread_columns import unread_columns
 from policy.profile.wording import sats, shown
 from taproot import Network
 
@@ -75,7 +71,7 @@ def _read_entries(table: Table, path: str, network: Network) -> tuple[list[Entry
         )
     return reader.entries, [
         *unread_warnings(path, table, {entry.line for entry in reader.entries}, network),
-        *reader.warnings(payees),
+        *reader.warnings(),
         *_number_sign_warnings(path, payees),
     ]
 
@@ -121,6 +117,8 @@ class _BatchReader:
     entries: list[Entry] = field(default_factory=list)
     _remarks: Kept[str] = field(default_factory=Kept)
     _left_out: Kept[str] = field(default_factory=Kept)
+    _lost_texts: Kept[str] = field(default_factory=Kept)
+    _read_columns: list[tuple[Row, set[int]]] = field(default_factory=list)
     _lines: dict[tuple[str, ...], int] = field(default_factory=dict)
     _subtotal_from: int = 0
     _named_columns: Columns | None = None
@@ -142,37 +140,35 @@ class _BatchReader:
             self._check_not_commented_out(row)
             self.entries.append(self._entry(row, self._payable_columns(row, columns)))
             self._check_not_repeated(row)
+            self._note_unread(row, columns)
         else:
             self._left_out.add(f"{self._where(row)} has no address and no amount, so it is left out")
 
-    def warnings(self, payees: list[Row]) -> list[str]:
-        """Return the warnings of all rows so far. `payees` are the rows with an address."""
+    def warnings(self) -> list[str]:
+        """Return the warnings of all rows so far."""
         return [
-            *self._unread_columns(payees),
+            *self._unread_columns(),
             *self._remarks.summed_up(f"{self.path}: further rows are read as totals too"),
             *self._left_out.summed_up(f"{self.path}: further rows without an address are left out too"),
+            *self._lost_texts.summed_up(f"{self.path}: further texts of payees are not stored either"),
         ]
 
-    def _unread_columns(self, payees: list[Row]) -> Iterator[str]:
+    def _unread_columns(self) -> Iterator[str]:
         header, columns = self.table.header, self._named_columns
-        if header is None or columns is None:
+        if not (unread := unread_columns(self.table, self._read_columns)):
             return
-        used = {
-            self.table.address_column,
-            columns.name,
-            *columns.amounts,
-            *columns.units,
-            *columns.in_bitcoin,
-        }
-        filled = {at for row in payees for at, cell in enumerate(row.cells) if cell} - used
-        names = [name for at in sorted(filled) if (name := header.cell(at))]
-        if unread := [name for name in names if name.lower() not in COUNTER_HEADERS]:
-            listed = ", ".join(f"`{shown(name, 40)}`" for name in unread[:MAX_WARNINGS])
-            advice = (
-                "; if the payees' names are there, call that column `name`" if columns.name is None else ""
-            )
-            subject = f"the columns {listed} are" if unread[1:] else f"the column {listed} is"
-            yield f"{self._where(header)}: {subject} not read{advice}"
+        if header is None or columns is None:
+            yield f"{self.path}: {unread}"
+        elif columns.name is None:
+            yield f"{self._where(header)}: {unread}; if the payees' names are there, call that column `name`"
+        else:
+            yield f"{self._where(header)}: {unread}"
+
+    def _note_unread(self, row: Row, columns: Columns) -> None:
+        read = {self.table.address_column, *columns.amounts, *columns.units, *columns.in_bitcoin}
+        self._read_columns.append((row, read if columns.name is None else {*read, columns.name}))
+        for warning in payee_warnings(self.table.address(row), row.cell(columns.name), "", self.network):
+            self._lost_texts.add(f"{self._where(row)}: {warning}")
 
     def is_bad(self, row: Row) -> bool:
         """Read a row below a bad one. A total, or a fault of the header, is not its own fault."""

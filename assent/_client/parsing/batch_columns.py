@@ -12,7 +12,7 @@ from cluster.protocol.inputs.tables import Row, words_of
 _CLEAR_HEADERS = {"amount", "betrag", "montant"}
 _AMOUNT_HEADERS = ({"amount"}, {"betrag", "montant"}, {"value"}, {""})
 """Names of an amount column without its unit, best first. `BTC value` and `sats` may also be exchange rates."""
-COUNTER_HEADERS = ("#", "no", "no.", "nr", "nr.", "id", "date")
+_COUNTER_HEADERS = ("#", "no", "no.", "nr", "nr.", "id", "date")
 _NAME_HEADERS = ("name", "payee", "recipient", "label", "full name", "employee", "beneficiary")
 _UNIT_HEADERS = ("unit", "currency")
 OTHER_CURRENCY = re.compile(r"[$€£¥]|(?<![A-Za-z])(?!BTC|SAT)[A-Z]{3}(?![A-Za-z])")
@@ -45,7 +45,7 @@ class Columns:
         amounts: dict[int, str] = next(filter(None, choices), {})
         spelled = enumerate(split_unit(name.replace("bitcoin", "btc")) for name in names)
         is_clear = all(parsed[at][0] in _CLEAR_HEADERS for at in amounts)
-        others = (at for at, cell in enumerate(header.cells) if cell.lower() not in COUNTER_HEADERS)
+        others = (at for at, cell in enumerate(header.cells) if cell.lower() not in _COUNTER_HEADERS)
         return cls(
             amounts,
             next((names.index(name) for name in _NAME_HEADERS if name in names), None),

@@ -118,6 +118,17 @@ class AncestorsUsed(Event, frozen=True):
         return f"spends unconfirmed change, so it confirms only with or after {', '.join(self.txids)}{extra}"
 
 
+class TextNotStored(Event, frozen=True):
+    """A payee's link or name says something that the payment neither uses nor stores. `warning` is escaped."""
+
+    level: ClassVar[Level] = Level.WARNING
+    warning: str
+
+    def describe(self) -> str:
+        """Return the warning."""
+        return self.warning
+
+
 class FundsLeft(Event, frozen=True):
     """A sweep leaves coins behind. `sums` describes them, such as "5_000sat frozen"."""
 

@@ -14,7 +14,7 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line
 from cluster.io.storage.files import write_private
-from cluster.io.walletdb.labels import LineNote
+from cluster.io.walletdb.bip329 import LineNote
 
 __all__ = ["label", "labels"]
 

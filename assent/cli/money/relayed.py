@@ -22,6 +22,7 @@ from assent._client.relayed.connection import OwnerProof, RelayError, ServiceCon
 from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import fetch_report, newest_signed, withdrawal_receipts
 from assent.cli.call import Call
+from assent.cli.money.link_texts import warn_of_links, with_link_note
 from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.payee_texts import receipt_text, showing_delivered
 from assent.cli.money.paying import approving_here, is_started_by_hand
@@ -90,6 +91,8 @@ def pay_relayed(
         _check_options(service, order, has_route=has_route)
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
+        order = with_link_note(call.output, order, asked, typed)
+        warn_of_links(call.output, order, asked, typed, service.wallet.public.network)
         order, result = order.paying(asked.payees), None
         command.source = asked.source or next((payee.source for payee in asked.payees), None)
         if asked.source is not None:

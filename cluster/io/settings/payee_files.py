@@ -19,11 +19,13 @@ from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.tables import Table, read_table
 from cluster.protocol.inputs.text import TextError
 from cluster.protocol.inputs.unread_addresses import unread_warnings
+from cluster.protocol.inputs.unread_columns import unread_columns
 from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
 from policy.profile.read_values import PAYEE_FILE
 from policy.profile.tree import Mapping, Node, Scalar, Sequence
 from policy.profile.wording import shown
 from taproot import Network
+from taproot.uri import is_link
 
 __all__ = ["parse_payees", "payee_list", "read_payees", "with_payee_lists"]
 
@@ -144,7 +146,17 @@ def parse_payees(data: bytes, name: str, network: Network, warn: Warn | None = N
     if warn is not None:
         for warning in unread_warnings(one_line(name), table, addresses, network):
             warn(warning)
+        if unread := _unread_texts(table, addresses):
+            warn(f"{one_line(name)}: {unread}; a list has only addresses, and sets no names or amounts")
     return set(seen)
+
+
+def _unread_texts(table: Table, addresses: dict[int, str]) -> str:
+    rows = ((row, [table.address_column]) for row in table.rows() if row.line in addresses)
+    links = (number for number, address in addresses.items() if is_link(address) and "?" in address)
+    first_link = next(links, None)
+    parameters = f"the parameters of links are not read, as on line {first_link}" if first_link else ""
+    return ", and ".join(filter(None, (unread_columns(table, rows), parameters)))
 
 
 def _addresses(table: Table, name: str) -> dict[int, str]:

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from sqlite3 import Connection
 from typing import Any, Protocol
 from unicodedata import normalize
 
-from msgspec import Struct
-
 from cluster.io.presence import exists
+from cluster.io.walletdb.bip329 import OUTPOINT, LabelFile, LabelImport
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import TRACE_SOURCES
 from cluster.protocol.records.log import Body
@@ -47,66 +45,8 @@ _State = tuple[str, bool | None]
 
 _UNSET: _State = ("", None)
 
-KINDS = ("tx", "addr", "pubkey", "input", "output", "xpub")
-"""The record types of BIP 329."""
-
-MAX_LABEL_CHARS = 255
-"""The length at which BIP 329 suggests to cut a label."""
-
-_MAX_REF_CHARS = 1_000
-
 _VALUES_AT_ONCE = 5_000
 """SQLite takes at most 32,766 values in one statement."""
-
-_TXID = re.compile(r"[0-9a-f]{64}", re.IGNORECASE)
-_OUTPOINT = re.compile(r"([0-9a-f]{64}):([0-9]{1,10})", re.IGNORECASE)
-_BECH32 = re.compile(r"(BC|TB|BCRT)1[0-9A-Z]+")
-
-
-class LineNote(Struct, frozen=True):
-    """A remark on one line of an imported file."""
-
-    line: int
-    reason: str
-
-
-class LabelImport(Struct, frozen=True):
-    """The result of an import.
-
-    Attributes:
-        taken: the number of lines that set a label or `spendable`.
-        skipped: the number of lines that were left out. `left_out` has the first of them.
-        records: the number of lines that are valid BIP 329 records, whether or not they were taken.
-        warnings: the first remarks on lines that were taken.
-    """
-
-    taken: int
-    skipped: int
-    records: int
-    left_out: tuple[LineNote, ...]
-    warnings: tuple[LineNote, ...]
-
-
-class _Record(Struct, frozen=True):
-    """One line of a BIP 329 file. An empty `label` and a `spendable` of None change nothing."""
-
-    kind: str
-    ref: str
-    label: str
-    spendable: bool | None
-    warnings: tuple[str, ...]
-
-
-def label_type(ref: str) -> str:
-    """Return the BIP 329 type of a reference: `output` for an outpoint, `tx` for a txid, and otherwise `addr`."""
-    return "output" if _OUTPOINT.fullmatch(ref) else "tx" if _TXID.fullmatch(ref) else "addr"
-
-
-def canonical_ref(ref: str) -> str:
-    """Return a txid, outpoint or bech32 address as the wallet writes it, so that its label is found."""
-    if outpoint := _OUTPOINT.fullmatch(ref):
-        return f"{outpoint[1].lower()}:{int(outpoint[2])}"
-    return ref.lower() if _TXID.fullmatch(ref) or _BECH32.fullmatch(ref) else ref
 
 
 class LabelLog(Protocol):
@@ -125,7 +65,7 @@ class LabelLog(Protocol):
 def index_label(db: Connection, entry: LabelRecord) -> None:
     """Apply a record of the log. Call `pass_on_labels` after the last one."""
     key = entry.kind, entry.ref
-    if entry.kind == "output" and (outpoint := _OUTPOINT.fullmatch(entry.ref)):
+    if entry.kind == "output" and (outpoint := OUTPOINT.fullmatch(entry.ref)):
         txid, vout = bytes.fromhex(outpoint[1])[::-1], int(outpoint[2])
         db.execute(_MARK_STALE, (txid, vout, bool(entry.label), entry.ref))
     db.execute("DELETE FROM unrecorded_label WHERE kind = ? AND ref = ?", key)
@@ -228,7 +168,7 @@ class Labels:
         query = "SELECT ref FROM label WHERE kind = 'output' AND ref > ? AND ref < ?"
         refs = (ref for (ref,) in self._database.rows(query, f"{txid}:", f"{txid};"))
         return [
-            int(match[2]) for match in map(_OUTPOINT.fullmatch, refs) if match
+            int(match[2]) for match in map(OUTPOINT.fullmatch, refs) if match
         ]  # old imports were unchecked
 
     def move_output(self, old: str, new: str) -> None:
@@ -323,82 +263,19 @@ class Labels:
         An import erases no label. It does not rename an address either, because users pay to addresses by label.
         `attempts` returns the txids that share the label of a transaction.
         """
-        from cluster.protocol.inputs.text import Kept
-
-        named, frozen = self.of("addr"), self.frozen()
-        taken, left_out, warnings, records = list[_Record](), Kept[LineNote](), Kept[LineNote](), 0
-        thawed = Kept[LineNote]()  # apart, so that no other warnings can displace these
+        file = LabelFile(self.of("addr"), self.frozen(), self.get)
         for number, line in enumerate(lines, 1):
-            if not line.strip():
-                continue
-            try:
-                record = _parse(line)
-                records += 1
-                _check_applies(record, named)
-            except ValueError as error:
-                left_out.add(LineNote(number, str(error)))
-                continue
-            taken.append(record)
-            for warning in record.warnings:
-                warnings.add(LineNote(number, warning))
-            if record.spendable and record.ref in frozen:
-                thawed.add(LineNote(number, "it makes a frozen coin spendable"))
+            if line.strip():
+                file.read(number, line)
         self._store(
             [
                 (record.kind, ref, record.label, record.spendable)
-                for record in taken
+                for record in file.taken
                 for ref in (attempts(record.ref) if record.kind == "tx" else [record.ref])
             ]
         )
-        return LabelImport(
-            len(taken), left_out.count, records, tuple(left_out.first), (*warnings.first, *thawed.first)
-        )
+        return file.result()
 
 
 def _flag(stored: int | None) -> bool | None:
     return None if stored is None else bool(stored)
-
-
-def _check_applies(record: _Record, address_labels: dict[str, str]) -> None:
-    if not record.label and record.spendable is None:
-        raise ValueError("it has no label, so it changes nothing")
-    present = address_labels.get(record.ref) or record.label
-    if record.kind == "addr" and normalize("NFC", present) != normalize("NFC", record.label):
-        raise ValueError("the address already has another label, which an import never changes")
-
-
-def _parse(line: str) -> _Record:
-    """Parse a BIP 329 record, or raise ValueError with the reason."""
-    try:
-        entry = json.loads(line)
-    except (ValueError, RecursionError):
-        raise ValueError("it is not valid JSON") from None
-    if not isinstance(entry, dict) or (kind := str(entry.get("type")).lower()) not in KINDS:
-        raise ValueError(f"its `type` is none of {', '.join(KINDS)}")
-    ref, label = canonical_ref(_text(entry, "ref").strip()), _text(entry, "label")
-    shape = {"tx": _TXID, "input": _OUTPOINT, "output": _OUTPOINT}.get(kind)
-    if not 0 < len(ref) <= _MAX_REF_CHARS or (shape is not None and not shape.fullmatch(ref)):
-        raise ValueError(f"its `ref` is not valid for the type {kind}")
-    spendable, warnings = entry.get("spendable") if kind == "output" else None, []
-    if isinstance(spendable, str) and (word := spendable.lower()) in {
-        "true",
-        "false",
-    }:  # as some wallets write it
-        warnings.append(f'`spendable` is the text "{spendable}", which is read as {word}')
-        spendable = word == "true"
-    if spendable not in (None, True, False):
-        raise ValueError("its `spendable` is neither true nor false")
-    if len(label) > MAX_LABEL_CHARS:
-        warnings.append(f"the label is cut to {MAX_LABEL_CHARS} characters")
-    return _Record(
-        kind, ref, label[:MAX_LABEL_CHARS], None if spendable is None else bool(spendable), tuple(warnings)
-    )
-
-
-def _text(entry: dict[str, object], key: str) -> str:
-    value = entry.get(key)
-    if value is None:
-        return ""
-    if not isinstance(value, str) or re.search(r"[\ud800-\udfff]", value):  # JSON allows lone surrogates
-        raise ValueError(f"its `{key}` is not text")
-    return value

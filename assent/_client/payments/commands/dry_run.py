@@ -21,6 +21,7 @@ class Preview(Struct, frozen=True):
 
     `trouble` is the error message if the nodes could not be asked, and is otherwise empty. `refused` means
     that so many would refuse that the others cannot sign. `labels` has the different labels of the coins.
+    The HTTP API fills `warnings` with the unused parts of links, which the Python API logs.
     """
 
     coins: tuple[str, ...]
@@ -31,6 +32,7 @@ class Preview(Struct, frozen=True):
     trouble: str
     refused: bool = False
     labels: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Preview:
