@@ -32,6 +32,7 @@ from cluster.admin.channel_requests import (
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.payee_requests import (
     FindPayee,
+    GetOurWallets,
     GetPayeeNames,
     ListPayees,
     PayeeFound,
@@ -62,6 +63,7 @@ if TYPE_CHECKING:
     from cluster.protocol.messages.offline import BundleAsk
     from cluster.protocol.roster.roster import Roster
     from cluster.signer.judge.profiles import Texts
+    from policy.profile.named_wallets import NamedWallet
     from policy.profile.payee_lists import PayeeLists
 
 __all__ = ["Coordinator", "Node", "Signer", "process_of"]
@@ -287,6 +289,17 @@ class Node(Process):
     def policies(self) -> list[status_replies.PolicyShown]:
         """Return the active policies, with the default policy first."""
         return self._call(requests.ListPolicies()).policies
+
+    def our_wallets(self) -> list[NamedWallet]:
+        """Return the id and name of each wallet that a policy can name as `wallet:NAME`."""
+        from policy.profile.named_wallets import NamedWallet
+
+        names = self._call(GetOurWallets()).names
+        return [NamedWallet(bytes.fromhex(key), name) for key, name in names.items()]
+
+    def wallet_name(self, wallet_id: bytes) -> str:
+        """Return the name of one of `our_wallets`, or "" for any other id."""
+        return next((wallet.name for wallet in self.our_wallets() if wallet.id == wallet_id), "")
 
     def payee_lists(self) -> PayeeLists:
         """Return the payee lists that the active policies load from files."""

@@ -69,7 +69,7 @@ class NodeSeat(Node):
             return dict(to_builtins(replace(reply, pending=[*map(with_fingerprint, reply.pending)])))
         if request.get("do") == "review-files":
             texts = self._call(requests.GetChangeTexts.from_json(request))
-            return review_files(request, texts, self.datadir.network, self.payee_lists())
+            return review_files(request, texts, self.datadir.network, self.wallet_name, self.payee_lists())
         kind = ALLOWED.get(str(request.get("do")))
         if kind is None or "token" in request:
             raise not_allowed()

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from cluster.admin.facts import called, findable_index, no_policy
 from cluster.admin.pending import InvoiceOrdered, InvoicePaid, Payment, PolicyWeighed
-from cluster.admin.policies import texts_in, wallet_named, weighed, weighed_facts
+from cluster.admin.policies import texts_in, wallet_named, weighed, weighed_facts, with_wallet_ids
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError
@@ -37,7 +37,7 @@ def weigh_policy(node: Node, request: WeighPolicy) -> PolicyWeighed:
     """Compare a profile with the active policy. Raise StateError if the profile is invalid."""
     from cluster.admin.endings import ended_by_policy  # imported late: it needs the editors of policies
 
-    texts = texts_in(request)
+    texts = with_wallet_ids(node.judge.profiles, texts_in(request))
     wallet_id = wallet_named(node, request.wallet)
     weighing = weighed(node, texts, wallet_id)
     direction, changes = weighed_facts(node, weighing, texts, wallet_id)

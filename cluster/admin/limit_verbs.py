@@ -22,7 +22,7 @@ from cluster.admin.limit_replies import (
 )
 from cluster.admin.limit_views import Counting, limit_shown, limits_shown, names_with_roles
 from cluster.admin.pending import Difference
-from cluster.admin.policies import change_texts, wallet_named, weighed
+from cluster.admin.policies import change_texts, wallet_named, weighed, with_wallet_ids
 from cluster.admin.request_fields import Json, OptionalHex, OptionalIndex, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import StateError, UsageError
@@ -196,7 +196,8 @@ def _whole(part: int | None, present: int | None, profile: Profile, wallet: Wall
 def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> PolicyReview:
     from policy.linting.profile import pitfalls  # imported late: only a review needs the linter
 
-    new, place = Texts(request.text, request.base), wallet_named(node, request.wallet)
+    new = with_wallet_ids(node.judge.profiles, Texts(request.text, request.base))
+    place = wallet_named(node, request.wallet)
     weighing = weighed(node, new, place)  # raises if this node cannot use it
     record = judge.profiles.in_force(place)
     warnings = tuple(pitfalls(judge.profiles.read(new), has_backend=not node.policies.own.is_phone))
@@ -204,7 +205,8 @@ def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> Poli
         return PolicyReview("first", warnings=warnings)
     old = texts_of(record)
     before, after = judge.profiles.read(old), judge.profiles.read(new)
-    destinations = destinations_between(before, after, f"{old.text}\n{old.base}", f"{new.text}\n{new.base}")
+    texts = f"{old.text}\n{old.base}", f"{new.text}\n{new.base}"
+    destinations = destinations_between(before, after, *texts, judge.profiles.wallets.name_of)
     review = _listing(_review(node, judge, old, new, node.me, place), destinations, request.skip or 0)
     if place == NO_WALLET and before.rescue_scripts != after.rescue_scripts:
         warnings += tuple(_other_rescues(node, judge, after))

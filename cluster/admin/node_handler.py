@@ -25,6 +25,7 @@ from cluster.admin.policies import (
     wallet_named,
     weighed,
     weighed_facts,
+    with_wallet_ids,
 )
 from cluster.admin.proofs import Challenges, proof_of
 from cluster.admin.reports import ShadowSet
@@ -219,7 +220,7 @@ class NodeHandler(VerbTable):
         return replies.GrantEnd(request.id.hex(), True), self._run(GrantEnded(request.id), now, entropy)
 
     def _set_policy(self, request: requests.SetPolicy, now: Now, entropy: bytes) -> Result:
-        texts = texts_in(request)
+        texts = with_wallet_ids(self._judge.profiles, texts_in(request))
         wallet_id = wallet_named(self._node, request.wallet)
         weighing = weighed(self._node, texts, wallet_id)
         check_oracles(self._node, weighing)
@@ -236,7 +237,7 @@ class NodeHandler(VerbTable):
 
     def _set_shadow(self, request: requests.SetShadow, now: Now, entropy: bytes) -> Result:
         wallet_id = wallet_named(self._node, request.wallet)
-        texts = texts_in(request)
+        texts = with_wallet_ids(self._judge.profiles, texts_in(request))
         draft = SetShadow(texts.text, texts.base, wallet_id, texts.payees)
         return ShadowSet(bool(draft.text)), self._run(draft, now, entropy)
 

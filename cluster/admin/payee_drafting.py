@@ -19,6 +19,7 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.protocol.requests.payee_proposals import Action
 from cluster.signer.node.node import Node
+from policy.profile.named_wallets import NamedWallet
 
 __all__ = ["draft_of", "find_at_node"]
 
@@ -27,7 +28,10 @@ def draft_of(node: Node, request: ProposePayee | RemovePayee | ProposeAmounts) -
     """Return what a request proposes. Raise StateError if its old amounts are not those of this node's policy."""
     if not isinstance(request, ProposeAmounts):
         kind = Action.REMOVE if isinstance(request, RemovePayee) else Action.ADD
-        return Draft(kind, tuple(request.addresses.split()), request.name, wallet_named(node, request.wallet))
+        draft = Draft(
+            kind, tuple(request.addresses.split()), request.name, wallet_named(node, request.wallet)
+        )
+        return draft.with_wallet_ids(node.judge.profiles.wallets)
     profiles = node.judge.profiles
     place = profiles.place(called(request.wallet, node.keygen.wallets.values()).wallet_id)
     if place is None:
@@ -45,7 +49,7 @@ def find_at_node(node: Node, book: PayeeBook, request: FindPayee, wall_ms: int) 
     """Find a payee by its address, the name of its proposal, or the comment beside it in this node's policies."""
     wallet_id = wallet_named(node, request.wallet)
     commented = _commented(node, wallet_id, request.payee.strip())
-    payee = find_payee(request.payee, wallet_id, book, node.roster, wall_ms, commented)
+    payee = find_payee(request.payee, wallet_id, book, node.judge.profiles.wallets, wall_ms, commented)
     return replace(payee, ends=ended_by_removal(node, payee.addresses, wallet_id))
 
 
@@ -54,6 +58,7 @@ def _commented(node: Node, wallet_id: bytes, name: str) -> Iterator[str]:
     for place in profiles.kept if wallet_id == NO_WALLET else [wallet_id]:
         profile, record = profiles.profile_for(place), profiles.in_force(place)
         if profile is not None and record is not None:
+            yield from (str(NamedWallet(it.id)) for it in profile.named_wallets if it.word == name)
             yield from ChangedDestinations(None, profile, new_text=f"{record.text}\n{record.base}").named(
                 name
             )

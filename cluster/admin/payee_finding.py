@@ -11,7 +11,8 @@ from cluster.protocol.board.payee_names import added_payees, payees_named
 from cluster.protocol.inputs.destinations import looks_like_payee, read_policy_payee
 from cluster.protocol.inputs.proposed_payees import is_descriptor
 from cluster.protocol.messages.payees import PayeeState
-from cluster.protocol.roster.roster import Roster
+from cluster.protocol.payees.known_wallets import KnownWallets
+from policy.profile.named_wallets import SPELLING, WALLET, NamedWallet
 from policy.profile.wording import shown
 from taproot import Network, payee_text
 
@@ -19,13 +20,21 @@ __all__ = ["find_payee"]
 
 
 def find_payee(
-    typed: str, wallet_id: bytes, book: PayeeBook, roster: Roster, wall_ms: int, commented: Iterable[str] = ()
+    typed: str,
+    wallet_id: bytes,
+    book: PayeeBook,
+    wallets: KnownWallets,
+    wall_ms: int,
+    commented: Iterable[str] = (),
 ) -> PayeeFound:
     """Return the payee with this address or name. Raise UsageError if it is neither.
 
-    `commented` has the addresses beside which this node's policy has the name as a comment.
+    `commented` has the addresses beside which this node's policy has the name as a comment, and the wallets that
+    it names so.
     """
-    typed, network = typed.strip(), Network(roster.network)
+    typed, network = typed.strip(), Network(book.board.roster().network)
+    if typed.startswith(WALLET):
+        return _find_wallet(typed, wallets, commented)
     named = [payee for payee in payees_named(book.board, typed) if payee.concerns(wallet_id)]
     proposed = [
         it for it in book.named(typed) if it.concerns(wallet_id) and it.state(wall_ms) == PayeeState.PENDING
@@ -53,3 +62,15 @@ def find_payee(
             ) from None
     known = (it for it in reversed(added_payees(book.board)) if address in it.addresses and it.listed_at)
     return PayeeFound([address], next((payee.name for payee in known), ""))
+
+
+def _find_wallet(typed: str, wallets: KnownWallets, listed: Iterable[str]) -> PayeeFound:
+    """Return every wallet that `typed` can mean. One that is lost or no longer ours can be removed too."""
+    if (wallet := NamedWallet.read(typed)) is None:
+        raise UsageError(f"`{shown(typed, 60)}` is not a wallet; {SPELLING}", code="invalid-payee")
+    ids = [wallet.id] if wallet.has_id else [it.id for it in wallets.called(wallet.name)]
+    if addresses := list(dict.fromkeys([*(str(NamedWallet(key)) for key in ids), *listed])):
+        return PayeeFound(addresses, "")
+    raise UsageError(
+        f"{typed}: this device has no such wallet; `assent wallet list` names them", code="unknown-payee"
+    )

@@ -13,8 +13,10 @@ from cluster.errors import UsageError
 from cluster.protocol.messages.changed_parts import ChangedPart, ChangedParts
 
 __all__ = [
+    "GetOurWallets",
     "GetPayeeNames",
     "ListPayees",
+    "OurWallets",
     "PayeeList",
     "PayeeNames",
     "ProposePayee",
@@ -50,6 +52,16 @@ class GetPayeeNames(Request[PayeeNames], frozen=True, tag="payee-names"):
 
     wallet: Text
     about: Text = ""
+
+
+class OurWallets(Struct, frozen=True):
+    """The name, by id, of each wallet that a node counts as ours."""
+
+    names: dict[str, str]
+
+
+class GetOurWallets(Request[OurWallets], frozen=True, tag="our-wallets"):
+    """Get the wallets that a policy can name."""
 
 
 class ProposePayee(Request[PayeeProposed], frozen=True, tag="propose-payee"):

@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 from cluster.admin.facts import called
 from cluster.admin.payee_requests import (
     FindPayee,
+    GetOurWallets,
     GetPayeeNames,
     ListPayees,
+    OurWallets,
     PayeeFound,
     PayeeList,
     PayeeNames,
@@ -126,6 +128,11 @@ def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
     )
 
 
+def _our_wallets(node: Node, request: GetOurWallets, now: Now) -> OurWallets:
+    known = node.judge.profiles.wallets
+    return OurWallets({key.hex(): name for key in known.wallets if (name := known.name_of(key))})
+
+
 def _alarms(node: Node, now: Now) -> list[Alarm]:
     if node.policies.payees is None:
         return []
@@ -138,6 +145,7 @@ def _verbs(node: Node) -> list[Verb]:
     return [
         query(ListPayees, lambda request, now: PayeeList(payees_shown(node, now.wall_ms))),
         query(GetPayeeNames, partial(_names, node)),
+        query(GetOurWallets, partial(_our_wallets, node)),
         query(FindPayee, partial(_find, node)),
         Verb(ProposePayee, Proof.OWNER, partial(_propose, node)),
         Verb(RemovePayee, Proof.OWNER, partial(_propose, node)),

@@ -26,7 +26,7 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.consenters import may_send, roles_of
 from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms, missing_consents
 from cluster.protocol.roster.roster import Roster
-from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
+from cluster.signer.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
 from cluster.signer.node.node import Node
 from cluster.signer.node.policies.own_changes import Pending, ended_text
 from cluster.signer.node.policies.peer_changes import PeerChange
@@ -78,6 +78,14 @@ def policy_shown(node: Node) -> list[PolicyShown]:
 def texts_in(request: AskOracles | SetPolicy | SetShadow | Simulate | WeighPolicy) -> Texts:
     """Extract the policy text and payee lists from a control request. Raise UsageError if a payee list is invalid."""
     return Texts(request.text, request.base, lists_in(request.payees or {}))
+
+
+def with_wallet_ids(profiles: Profiles, texts: Texts) -> Texts:
+    """Return a new policy with the ids of the wallets that it names. Raise StateError unless they are ours."""
+    try:
+        return profiles.with_wallet_ids(texts)
+    except ValueError as error:
+        raise StateError(str(error), code="invalid-policy") from None
 
 
 def lists_in(encoded: Mapping[str, str]) -> PayeeLists:

@@ -227,8 +227,11 @@ def simulated(
     def read(text: str, base: str, payees: PayeeLists = NO_PAYEES) -> Profile:
         return judge.profiles.read_whole(Texts(text, base, (*draft.payees, *payees)))
 
+    replaying = PolicyJudge(node.roster, node.me, read, MemoryLog())
+    replaying.profiles.wallets = judge.profiles.wallets
     try:
-        events = history_of(records(), wallet, PolicyJudge(node.roster, node.me, read, MemoryLog()), newest)
+        draft = judge.profiles.with_wallet_ids(draft)
+        events = history_of(records(), wallet, replaying, newest)
         report = simulate(read(draft.text, draft.base), events)
     except ValueError as error:
         raise StateError(str(error), code="simulation-failed") from None

@@ -54,6 +54,7 @@ from cluster.protocol.messages.policy_queries import PolicyQueryRelay
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.rejections import RejectionRecord
@@ -93,7 +94,7 @@ class Person(Device):
         """Create an approver. `book` holds the wallets and past decisions loaded from the approver's record log."""
         super().__init__(**enrolled)
         self.book = book
-        self.payees = PersonPayees(self.board)
+        self.payees = PersonPayees(self.board, self._wallet_name)
         self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
         self._fetches: dict[tuple[str, bytes, bytes], Backoff] = {}
@@ -108,7 +109,7 @@ class Person(Device):
         self.unread: dict[bytes, str] = {}
         self.wanted: set[bytes] | None = None
         self._ahead_ms: dict[bytes, int] = {}
-        self.changes = PolicyChangeViews(self.board, read_texts)
+        self.changes = PolicyChangeViews(self.board, read_texts, self._wallet_name)
         self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
         self.nodes: dict[bytes, NodeView] = {}
         self.running_freezes: list[PassedFreeze] = []
@@ -184,6 +185,14 @@ class Person(Device):
         self.changes.says(change_id, yes, turn, payees)
         return self._end(turn)
 
+    @property
+    def known_wallets(self) -> KnownWallets:
+        """What this device knows about the wallets that policies and proposals name."""
+        return KnownWallets(self.wallets, self.roster)
+
+    def _wallet_name(self, wallet_id: bytes) -> str:
+        return self.known_wallets.name_of(wallet_id)
+
     def propose_payee(
         self, addresses: Sequence[str], name: str, wallet_id: bytes, now: Now, entropy: bytes
     ) -> Step:
@@ -193,7 +202,7 @@ class Person(Device):
     def propose_to_all(self, draft: Draft, now: Now, entropy: bytes) -> Step:
         """Make a proposal to all nodes, as `payees.proposed`. Raise UsageError if that is impossible."""
         turn = self._turn(now, entropy)
-        self.payees.offer(draft, self.roster, turn)
+        self.payees.offer(draft.with_wallet_ids(self.known_wallets), self.roster, turn)
         return self._end(turn)
 
     def answer_payee(self, proposal_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:

@@ -16,6 +16,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.requests.consenters import may_send
+from cluster.protocol.requests.destinations_shown import WalletNames
 from cluster.protocol.requests.policy_changes import Reading, ReadTexts, describe_change, read_change
 from policy.profile.payee_lists import PayeeLists
 
@@ -61,9 +62,10 @@ class ChangeView(Announced):
 class PolicyChangeViews:
     """The policy changes of all nodes as one approver sees them. Each is parsed when it is first shown."""
 
-    def __init__(self, board: Board, read: ReadTexts) -> None:
+    def __init__(self, board: Board, read: ReadTexts, wallet_names: WalletNames) -> None:
         self._board = board
         self._read = read
+        self._wallet_names = wallet_names
         self.wall_ms = 0
         """The time of the device's latest event."""
         self._analysed: dict[bytes, ChangeView | str] = {}
@@ -88,7 +90,7 @@ class PolicyChangeViews:
     def read_with(self, change_id: bytes, payees: PayeeLists) -> None:
         """Read a change again with payee files, so that its view lists their addresses."""
         view = self.views[change_id]
-        view.reading = read_change(view.change, self._read, payees)
+        view.reading = read_change(view.change, self._read, self._wallet_names, payees)
 
     def says(self, change_id: bytes, yes: bool, turn: Turn, payees: PayeeLists = ()) -> None:
         """Consent to or cancel a change. Raise ValueError if that is not allowed or is too late.
@@ -126,7 +128,7 @@ class PolicyChangeViews:
 
     def _analyse(self, announced: Announced) -> ChangeView | str:
         try:
-            reading = read_change(announced.change, self._read)
+            reading = read_change(announced.change, self._read, self._wallet_names)
         except BadMessage as bad:
             return bad.code
         return ChangeView(self._board, announced.terms, announced.change, announced.until_ms, reading)

@@ -10,6 +10,7 @@ from cluster.protocol.board.payee_words import title
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.payees import PayeeState
 from cluster.protocol.requests.consenters import may_send
+from cluster.protocol.requests.destinations_shown import WalletNames
 from cluster.protocol.requests.payee_proposals import Action, rule_in
 from cluster.protocol.roster.roster import Roster
 
@@ -17,9 +18,9 @@ from cluster.protocol.roster.roster import Roster
 class PersonPayees:
     """Signs an approver's proposals and replies. `book` has those on her board."""
 
-    def __init__(self, board: Board) -> None:
+    def __init__(self, board: Board, wallet_names: WalletNames) -> None:
         self.me = board.me
-        self.book = PayeeBook(board)
+        self.book = PayeeBook(board, wallet_names)
         self.proposed: Dossier | None = None
         """The proposal that this device made or joined last."""
 

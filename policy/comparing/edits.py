@@ -17,6 +17,7 @@ from policy.comparing.clause_words import (
     velocity_words,
 )
 from policy.comparing.layers import Layer, Layers, layers_of
+from policy.profile.named_wallets import wallet_of
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.profile.setting import SETTINGS
 from policy.profile.values import CoinSet, Destinations, Value
@@ -117,7 +118,7 @@ _FEW = 5
 def _some(scripts: frozenset[bytes], profile: Profile) -> str:
     """Format the first few of `scripts` as addresses."""
     few = nsmallest(_FEW, scripts)
-    names = [payee_text(script, profile.network) or script.hex() for script in few]
+    names = [str(wallet_of(script) or payee_text(script, profile.network) or script.hex()) for script in few]
     return ", ".join([*names, *(["..."] if len(scripts) > _FEW else [])])
 
 

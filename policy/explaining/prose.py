@@ -108,12 +108,14 @@ def _about(profile: Profile) -> list[Sentence]:
 
 def _entries(destinations: Destinations) -> str:
     scripts = destinations.scripts - {missing_list(digest) for digest in destinations.missing}
+    scripts -= {wallet.placeholder for wallet in destinations.wallets}
     nodes = sum(bool(node_of(script)) for script in scripts)
     offers = sum(bool(offer_of(script)) for script in scripts)
     count = len(scripts) - nodes - offers - (INVOICES in scripts)
     addresses = "1 address" if count == 1 else f"{count:_} addresses"
     parts = (
-        addresses if count or not destinations.missing else "",
+        addresses if count or not (destinations.missing or destinations.wallets) else "",
+        *(wallet.word for wallet in destinations.wallets),
         counted(nodes, "Lightning node") if nodes else "",
         counted(offers, "offer") if offers else "",
         "every Lightning invoice" if INVOICES in scripts else "",

@@ -110,6 +110,8 @@ PLACES = """\
 - the name of a list under `lists:`, which may contain addresses, scripts, descriptors, `own` and earlier lists;
 - `file:staff.csv`: [the payees in a file](../guides/allow-a-payee.md#keep-many-payees-in-a-file) next to the profile;
 - `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
+- `wallet:hot`: [another of your wallets](../guides/allow-a-payee.md#allow-one-of-your-wallets) below index 1,000,
+  which the node stores as `wallet:hot#ID`; `rescue.to` cannot name one;
 - `own`: this wallet below index 1,000, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the BOLT 11 invoices of this Lightning node; `invoices`: all invoices, unless a list has that name;
 - `lno1…` or `offer:ID`: the invoices of this offer, whose id is the SHA-256 of its records;

@@ -21,6 +21,7 @@ from policy.judging.intents import Intent
 from policy.judging.judge import judge
 from policy.profile.cases import CaseSwap
 from policy.profile.made_up_swaps import made_up_payment
+from policy.profile.named_wallets import has_sample
 from policy.profile.profile import Clause, Profile, Tier, Written
 from policy.profile.setting import FEE_MIN, FEE_MIN_RATE
 from policy.profile.values import People
@@ -164,6 +165,7 @@ def facts_for(
         listed_since_ms=dict.fromkeys(member.profile.listed_scripts, _LONG_AGO),
         funds_channel=now.as_channel and not (place.own or place.listed or place.by_channel),
         assumed_tip=0,
+        wallet_has=has_sample,
     )
 
 

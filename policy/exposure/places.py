@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from policy.judging.rules import dust_limit
 from policy.profile.cases import SOME_NODE, CaseSwap
 from policy.profile.made_up_swaps import made_up_lockup
+from policy.profile.named_wallets import sample_of, wallet_of
 from policy.profile.profile import Clause, Profile
 from policy.profile.values import INVOICES, Destinations
-from taproot import SpendOutput, WalletPath
+from taproot import OWN_INDEXES, SpendOutput, WalletPath
 from taproot.spend import node_of, offer_of
 
 MAX_PLACES = 24
@@ -121,6 +123,7 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
         kind = script_type(script)
         signature = (
             script == INVOICES,
+            wallet_of(script),
             bool(node_of(script)),
             bool(offer_of(script)),
             kind if by_kind else kind in {"nulldata", "nonstandard"},
@@ -147,7 +150,13 @@ def _named(
     groups: dict[tuple[object, ...], list[bytes]], sets: list[tuple[str, Destinations]]
 ) -> list[Place]:
     """Turn each group of scripts into a `Place`, named after the payee lists that contain it and numbered if needed."""
-    places, times = [], dict[str, int]()
+    places, times = [], Counter[str]()
+    wallets = {wallet.placeholder: wallet for _, destinations in sets for wallet in destinations.wallets}
+
+    def numbered(name: str) -> str:
+        times[name] += 1
+        return name if times[name] == 1 else f"{name} ({times[name]})"
+
     for scripts in groups.values():
         names = dict.fromkeys(
             name for name, destinations in sets if name and scripts[0] in destinations.scripts
@@ -155,13 +164,15 @@ def _named(
         if scripts == [INVOICES]:
             places.append(Place("any invoice", SOME_NODE, None, listed=True))
             continue
+        if wallet := wallets.get(scripts[0]):
+            size = 2 * OWN_INDEXES  # both branches
+            places.append(Place(numbered(wallet.word), sample_of(scripts[0]), size, listed=True))
+            continue
         node, offer = node_of(scripts[0]), offer_of(scripts[0])
         base = "+".join(names) or (f"node:{node.hex()[:12]}" if node else f"script {scripts[0].hex()[:12]}")
         if offer:
             base = f"offers in {base}" if names else f"offer:{offer.hex()[:12]}"
-        times[base] = times.get(base, 0) + 1
-        name = base if times[base] == 1 else f"{base} ({times[base]})"
-        places.append(Place(name, scripts[0], len(scripts), listed=True, by_channel=bool(offer)))
+        places.append(Place(numbered(base), scripts[0], len(scripts), listed=True, by_channel=bool(offer)))
     return sorted(places, key=lambda place: place.name)
 
 

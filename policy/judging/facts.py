@@ -13,6 +13,7 @@ from policy.budget.bookings import Booking, Scope, Usage
 from policy.budget.clock import ClockReading
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
+from policy.profile.named_wallets import WalletHas, no_wallet_known
 from taproot import Locks, Network, OutPoint, Spend
 
 NO_CHAIN = "this node has no chain backend"
@@ -216,6 +217,8 @@ class Facts(Struct, frozen=True, dict=True):
     """Why the paid offer needs a grant or the owner's approval even if `grants` has none for it, or ""."""
     is_signer_payee: bool = False
     """True only while finding the freezes and notices that the signer of an offer's invoice causes."""
+    wallet_has: WalletHas = no_wallet_known
+    """Says which scripts belong to the wallets that a policy names as `wallet:NAME`."""
     debts: Debts | None = None
     is_loan: bool = False
     """Set by `judge` for a loop out that `channels.loop_out` decides in place of tiers and budgets."""

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
+
 from policy.judging.condition import LIMITS, WHEN, Condition, Said, flag, measured, ordered, typed
 from policy.judging.facts import Facts
+from policy.profile.named_wallets import NamedWallet, wallet_of
 from policy.profile.profile import Profile
 from policy.profile.read_values import read_destinations, read_unit, read_words
 from policy.profile.units import COUNT, DURATION
@@ -43,15 +46,25 @@ def _by_signer(wanted: Destinations, facts: Facts) -> Said | None:
     return Said(facts.is_signer_payee or None, text)
 
 
+def _in_doubt(output: SpendOutput, wanted: Destinations, facts: Facts) -> Said:
+    """Return "undecidable", so that a wallet which is lost or no longer ours restricts and never approves."""
+    words = (it.word for it in wanted.wallets if facts.wallet_has(it.id, output.script_pubkey) is None)
+    return Said(
+        None, f"{place(output)} may be in {next(words)}, which this node lacks or no longer counts as ours"
+    )
+
+
 def _pays_only(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
     listed = ", ".join(wanted.words)
     others = facts.spend.outputs_to_others
     if all(wanted.is_memo(output) for output in others):
         fits = wanted.own or wanted.anyone
         return Said(fits, f"it pays nobody, and `own` is {'' if fits else 'not '}in: {listed}")
-    unlisted = [output for output in others if not wanted.holds(output)]
-    if unlisted:
+    rest = [(out, wanted.in_wallet(out, facts.wallet_has)) for out in others if not wanted.holds(out)]
+    if unlisted := [output for output, is_in_wallet in rest if is_in_wallet is False]:
         return _by_signer(wanted, facts) or Said(False, f"{_and_more(unlisted)} is not in: {listed}")
+    if doubtful := [output for output, is_in_wallet in rest if is_in_wallet is None]:
+        return _in_doubt(doubtful[0], wanted, facts)
     return Said(True, f"it pays only {listed}")
 
 
@@ -64,11 +77,16 @@ def _pays_any(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
         (
             output
             for output in outputs
-            if wanted.anyone or wanted.holds(output) or output.script_pubkey in wanted.scripts
+            if wanted.anyone
+            or wanted.holds(output)
+            or wanted.has_script(output.script_pubkey)
+            or (output.path is None and wanted.in_wallet(output, facts.wallet_has))
         ),
         None,
     )
     if hit is None:
+        for doubtful in (output for output in others if wanted.in_wallet(output, facts.wallet_has) is None):
+            return _in_doubt(doubtful, wanted, facts)
         return _by_signer(wanted, facts) or Said(False, f"it pays none of: {', '.join(wanted.words)}")
     return Said(True, f"it pays {place(hit)}")
 
@@ -91,22 +109,37 @@ def _paid_before(_profile: Profile, facts: Facts) -> Said:
     return Said(True, "every recipient was paid by this node before")
 
 
-def _listed_for(least_ms: int, _profile: Profile, facts: Facts) -> Said:
+def _listed_for(least_ms: int, profile: Profile, facts: Facts) -> Said:
     if facts.clock is None:
         return Said(None, "this node has no clock")
+    latest_ms, doubt = facts.clock.now_ms - least_ms, None
+    wallets = {wallet: facts.listed_since_ms.get(wallet.placeholder) for wallet in profile.listed_wallets}
+    ripe = _any_of(wallet for wallet, at_ms in wallets.items() if at_ms is not None and at_ms <= latest_ms)
     for output in facts.spend.outputs_to_others:
-        since_ms = facts.listed_since_ms.get(output.payee)
-        if since_ms is None and carries_only_data(output):
-            since_ms = facts.listed_since_ms.get(MEMO)
-        if since_ms is None:
+        since_ms = _listed_since(output, wallets, facts)
+        if since_ms is not None and since_ms <= latest_ms:
+            continue
+        if ripe.in_wallet(output, facts.wallet_has) is None:
+            doubt = _in_doubt(output, ripe, facts)
+        elif since_ms is None:
             return Said(False, f"{place(output)} is not in any list")
-        left_ms = since_ms + least_ms - facts.clock.now_ms
-        if left_ms > 0:
-            return Said(
-                False,
-                f"{place(output)} was listed less than {duration(least_ms)} ago; usable in {remaining(left_ms)}",
-            )
-    return Said(True, f"every recipient has been listed for {duration(least_ms)}")
+        else:
+            usable = f"usable in {remaining(since_ms - latest_ms)}"
+            return Said(False, f"{place(output)} was listed less than {duration(least_ms)} ago; {usable}")
+    return doubt or Said(True, f"every recipient has been listed for {duration(least_ms)}")
+
+
+def _any_of(wallets: Iterable[NamedWallet]) -> Destinations:
+    return Destinations(frozenset(), wallets=tuple(wallets))
+
+
+def _listed_since(output: SpendOutput, wallets: Mapping[NamedWallet, int | None], facts: Facts) -> int | None:
+    """Return since when an output's payee, or a wallet that surely has it, has been in a list."""
+    since_ms = None if wallet_of(output.payee) else facts.listed_since_ms.get(output.payee)
+    if since_ms is None and carries_only_data(output):
+        return facts.listed_since_ms.get(MEMO)
+    dates = (at_ms for it, at_ms in wallets.items() if _any_of([it]).in_wallet(output, facts.wallet_has))
+    return min((at_ms for at_ms in (since_ms, *dates) if at_ms is not None), default=None)
 
 
 def _script_types(wanted: Words, _profile: Profile, facts: Facts) -> Said:

@@ -10,6 +10,7 @@ from curve import tagged_hash
 from policy.profile.actions import Action, Ask, plain_conditions
 from policy.profile.cases import Case
 from policy.profile.change_rule import ChangeRule
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.setting import AMOUNT_KEEP, AMOUNT_SHARE, SETTINGS, Setting
 from policy.profile.swap_limits import SwapLimits
 from policy.profile.values import CoinSet, Destinations, Plain, Value, Words, encode, plain
@@ -237,6 +238,17 @@ class Profile:
         """All scripts in the lists of this profile and its base."""
         mine = frozenset().union(*(destinations.scripts for destinations in self.lists.values()))
         return mine if self.base is None else mine | self.base.listed_scripts
+
+    @property
+    def listed_wallets(self) -> tuple[NamedWallet, ...]:
+        """The wallets in the lists of this profile and its base."""
+        mine = tuple(wallet for destinations in self.lists.values() for wallet in destinations.wallets)
+        return mine if self.base is None else mine + self.base.listed_wallets
+
+    @property
+    def named_wallets(self) -> tuple[NamedWallet, ...]:
+        """The wallets that any list or rule of this profile or its base names."""
+        return tuple(dict.fromkeys(wallet for places in self.destinations for wallet in places.wallets))
 
     @property
     def payee_files(self) -> frozenset[bytes]:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
+from policy.profile.named_wallets import SPELLING, WALLET, NamedWallet
 from policy.profile.payee_lists import missing_list
 from policy.profile.tree import (
     Fields,
@@ -69,13 +70,15 @@ class Readers:
     """Decoders that the caller supplies to the profile parser. Each raises ValueError for invalid input.
 
     `descriptor(text, first, last, network)` returns a descriptor's scripts for an inclusive index range.
-    `payees(digest)` returns the scripts of a payee file.
+    `payees(digest)` returns the scripts of a payee file. `wallet_id(name)` returns the id with which the profile
+    writes a wallet's name elsewhere, or b"".
     """
 
     address: AddressToScript
     zone: Callable[[str], Zone]
     descriptor: ScriptsOf
     payees: Callable[[bytes], frozenset[bytes]] = _missing_payees
+    wallet_id: Callable[[str], bytes] = lambda _name: b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,6 +228,7 @@ def union(found: Iterable[Destinations]) -> Destinations:
         _union_scripts([d.written if d.files else d.scripts for d in sets]) if files else frozenset(),
         any(d.grows for d in sets),
         ranges=tuple(dict.fromkeys(found for d in sets for found in d.ranges)),
+        wallets=tuple(dict.fromkeys(wallet for d in sets for wallet in d.wallets)),
     )
 
 
@@ -249,6 +253,8 @@ def read_destination(item: Node, context: Context) -> Destinations:
         return Destinations(frozenset({MEMO}), words=("memo",))
     if word == "invoices":
         return Destinations(frozenset({INVOICES}), words=("invoices",))
+    if word.startswith(WALLET):
+        return _wallet(item, word, context)
     named = PAYEE_FILE.fullmatch(word)
     if named is not None:
         return _payees(item, named[1], named[2], context)
@@ -280,6 +286,14 @@ def unsigned_payee(text: str) -> str:
         f"`{shown(text, 40)}` is a Lightning address or an LNURL, and members cannot prove which invoices are its "
         "own, so ask the payee for an offer (lno1…)"
     )
+
+
+def _wallet(item: Node, word: str, context: Context) -> Destinations:
+    if (wallet := NamedWallet.read(word)) is None:
+        raise ProfileError(item.line, item.path, f"`{shown_in_ascii(word)}` is not a wallet; {SPELLING}")
+    if not wallet.has_id:
+        wallet = wallet._replace(id=context.readers.wallet_id(wallet.name) or wallet.id)
+    return Destinations(frozenset({wallet.placeholder}), words=(wallet.word,), wallets=(wallet,))
 
 
 def _payees(item: Node, file: str, digest: str | None, context: Context) -> Destinations:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from policy.profile.named_wallets import NamedWallet, WalletHas, wallet_of
 from policy.profile.payee_lists import missing_list
 from policy.profile.windows import Velocity
 from taproot import OutPoint, SpendInput, SpendOutput, WalletPath
@@ -49,6 +50,8 @@ class Destinations:
     grows: bool = False
     ranges: tuple[DescriptorRange, ...] = field(default=(), compare=False, kw_only=True)
     """The descriptors among the payees, for consent screens only."""
+    wallets: tuple[NamedWallet, ...] = field(default=(), compare=False, kw_only=True)
+    """The wallets whose placeholders are in `scripts`."""
 
     @property
     def missing(self) -> frozenset[bytes]:
@@ -56,14 +59,25 @@ class Destinations:
         return frozenset(digest for digest in self.files if missing_list(digest) in self.scripts)
 
     def holds(self, output: SpendOutput) -> bool:
-        """Return True if `output` pays one of these destinations."""
+        """Return True if `output` pays one of these destinations. It does not look into `wallets`."""
         if output.path is not None and self.own:
             return True
         if output.swap is not None or is_lightning_payee(output.script_pubkey):
             return self.anyone or output.payee in self.scripts or INVOICES in self.scripts
-        if output.script_pubkey in self.scripts or self.is_memo(output):
+        if self.has_script(output.script_pubkey) or self.is_memo(output):
             return True
         return self.anyone and output.address is not None
+
+    def has_script(self, script: bytes) -> bool:
+        """Return True if `script` is named. An output that copies a wallet's placeholder does not pay that wallet."""
+        return script in self.scripts and wallet_of(script) is None
+
+    def in_wallet(self, output: SpendOutput, wallet_has: WalletHas) -> bool | None:
+        """Return whether `output` pays one of `wallets`, or None if that cannot be decided."""
+        if not self.wallets or output.script_type != "p2tr" or output.address is None or output.swap:
+            return False
+        answers = {wallet_has(wallet.id, output.script_pubkey) for wallet in self.wallets}
+        return True if True in answers else None if None in answers else False
 
     def is_memo(self, output: SpendOutput) -> bool:
         """Return True if `output` is a zero-value OP_RETURN that is allowed by the keyword `memo`, not by its
@@ -86,13 +100,15 @@ class Destinations:
         """Return these destinations without payees that `other` provably lacks, or can get only by growing."""
         if other.anyone or other.missing or any(map(is_lightning, other.scripts)):
             return self
-        lost = (it for it in self.scripts - other.scripts if _has_address(it) or is_lightning_payee(it))
-        return replace(self, scripts=self.scripts.difference(lost), grows=self.grows or other.grows)
+        lost = {it for it in self.scripts - other.scripts if _has_address(it) or is_lightning_payee(it)}
+        # An address that `other` does not name may still belong to one of its wallets.
+        wallets = {wallet.placeholder for wallet in other.wallets if lost}
+        return replace(self, scripts=self.scripts - lost | wallets, grows=self.grows or other.grows)
 
     def _takes_unnamed(self, payee: bytes) -> bool:
         if is_lightning(payee):
             return self.anyone or INVOICES in self.scripts
-        return self.anyone and _has_address(payee)
+        return self.anyone and (_has_address(payee) or wallet_of(payee) is not None)
 
     def is_apart_from(self, other: Destinations) -> bool:
         """Return True if these destinations and `other` are provably disjoint."""
@@ -100,6 +116,8 @@ class Destinations:
             return False
         if self.missing or other.missing:
             return False
+        if (self.wallets and other.scripts) or (other.wallets and self.scripts):
+            return False  # a profile does not say which addresses a wallet has
         return self.scripts.isdisjoint(other.scripts) and not any(
             (INVOICES in first.scripts and any(map(is_lightning_payee, second.scripts)))
             # Any node may turn out to sign an offer's invoices.

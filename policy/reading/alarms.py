@@ -29,6 +29,12 @@ def read_rescue(node: Node | None, context: Context, base: Profile | None) -> Re
             to.path,
             "must be addresses of another wallet; `own`, `anyone` and `memo` are not allowed here",
         )
+    if destinations.wallets:
+        raise ProfileError(
+            to.line,
+            to.path,
+            f"cannot be `{destinations.wallets[0].word}`, since a rescue must leave these nodes; write an address",
+        )
     if any(map(is_lightning, destinations.scripts)):
         raise ProfileError(
             to.line, to.path, "must be addresses of another wallet; a rescue cannot pay a Lightning invoice"

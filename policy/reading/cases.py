@@ -21,6 +21,7 @@ from policy.profile.cases import (
     CaseWallet,
     CaseWord,
 )
+from policy.profile.named_wallets import sample_of
 from policy.profile.read_values import (
     Context,
     one_or_more,
@@ -295,7 +296,9 @@ def _recipient(node: Node, context: Context) -> tuple[bytes, str]:
     if word == "anyone":
         raise ProfileError(node.line, node.path, "`anyone` is not a specific recipient; write `stranger`")
     destinations = read_destination(node, context)
-    scripts = {SOME_NODE if script == INVOICES else script for script in destinations.scripts - {MEMO}}
+    scripts = {
+        SOME_NODE if script == INVOICES else sample_of(script) for script in destinations.scripts - {MEMO}
+    }
     if not scripts and not destinations.own:
         raise ProfileError(
             node.line, node.path, f"`{shown(word, 40)}` contains no address; name another recipient"

@@ -28,6 +28,7 @@ from policy.judging.judge import judge
 from policy.judging.tags import CHAIN_QUORUM
 from policy.profile.cases import SOME_NODE, Case, CaseGrant, CasePayment, CaseSpent
 from policy.profile.made_up_swaps import made_up_lockup, made_up_payment
+from policy.profile.named_wallets import has_sample
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MIN, FEE_MIN_RATE
 from policy.quorum import Seat
@@ -150,6 +151,7 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         grants=grants,
         intent=_intent(case, spend),
         assumed_tip=0,
+        wallet_has=has_sample,
         lockups={
             invoice.payment_hash: (frozenset({_coin(b"locked", 0)}),)
             for invoice in spend.invoices

@@ -117,7 +117,9 @@ def test_the_page_gets_the_warnings_of_a_chosen_file(tmp_path):
     )
     change = SimpleNamespace(old_text=old, old_base="", text=new, base="")
     files = [{"name": "f.csv", "data": base64.b64encode(data).decode()}]
-    [warning] = about_addresses(review_files({"files": files}, change, "regtest")["file_warnings"])
+    [warning] = about_addresses(
+        review_files({"files": files}, change, "regtest", lambda _: "")["file_warnings"]
+    )
     assert BEN in warning
 
 

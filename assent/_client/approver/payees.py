@@ -114,7 +114,9 @@ def find_removable(connection: PersonConnection, typed: str, *, wallet: str = ""
     """Return the payee with this address, or that a proposal added under this name. Raise UsageError if none."""
     _fetch(connection)
     person = connection.person
-    return find_payee(typed, _wallet_id(connection, wallet), person.payees.book, person.roster, now().wall_ms)
+    return find_payee(
+        typed, _wallet_id(connection, wallet), person.payees.book, person.known_wallets, now().wall_ms
+    )
 
 
 def remove_payee(connection: PersonConnection, payee: PayeeFound, *, wallet: str = "") -> RemovalProposed:

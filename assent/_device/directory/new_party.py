@@ -12,6 +12,7 @@ from assent._device.directory.anchors import anchored, new_anchor, report_anchor
 from assent._device.directory.datadir import make_datadir, make_part, unused_datadir
 from assent._device.events import PartyCreated, SealingSeed
 from assent._device.policies.profile_files import first_policy, read_profile_files
+from assent._device.policies.wallet_ids import require_wallet_ids
 from assent.events import Progress
 from cluster.errors import UsageError
 from cluster.process.config import Config
@@ -93,11 +94,11 @@ def create_party(
 
 
 def _policy_records(file: Path | None, network: str, progress: Progress) -> list[Record]:
-    return (
-        []
-        if file is None
-        else [note(first_policy(read_profile_files(file, None, network, progress), network))]
-    )
+    if file is None:
+        return []
+    texts = read_profile_files(file, None, network, progress)
+    require_wallet_ids(texts)
+    return [note(first_policy(texts, network))]
 
 
 def _check_options(options: PartyOptions) -> None:

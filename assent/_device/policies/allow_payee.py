@@ -28,6 +28,7 @@ from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_des
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
+from policy.profile.named_wallets import SPELLING, WALLET, NamedWallet
 from taproot import Network, offer_of
 from taproot.invoices import payee_text
 from taproot.uri import is_link
@@ -43,6 +44,7 @@ __all__ = [
     "own_changes",
     "parse_payee",
     "plan_allow",
+    "with_wallet_id",
 ]
 
 POLL_S = 2.0
@@ -108,6 +110,15 @@ class Payee:
     note: str
     scripts: frozenset[bytes]
     address: str
+
+    @property
+    def shown(self) -> list[str]:
+        """The lines to show before the owner confirms."""
+        check = "Verify it with the payee over a different channel than the one it arrived by."
+        return [
+            f"{self.note or 'the payee'}: {self.text}",
+            *([] if self.text.startswith(WALLET) else [check]),
+        ]
 
     def added_to(self, texts: Texts) -> dict[str, Texts]:
         """Return the possible ways to add this payee to the profile `texts`, as a map from list name to new
@@ -176,7 +187,11 @@ class PayeeAllowed(Struct, frozen=True, omit_defaults=True):
 
 
 def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
-    """Parse an address, a `node:KEY`, an offer or a descriptor. Raise UsageError if it is not valid on this network."""
+    """Parse an address, a `node:KEY`, an offer, a descriptor or a `wallet:NAME`. Raise UsageError if it is invalid."""
+    if typed.startswith(WALLET):
+        if (wallet := NamedWallet.read(typed)) is None:
+            raise UsageError(f"`{one_line(typed[:100])}` is not a wallet; {SPELLING}", code="invalid-payee")
+        return Payee(typed, typed, list_name, one_line(note)[:60], frozenset({wallet.placeholder}), typed)
     try:
         if is_descriptor(typed):
             scripts = READERS.descriptor(typed, 0, DESCRIPTOR_ADDRESSES - 1, Network(network))
@@ -190,10 +205,28 @@ def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
                 else unspaced_address(typed) or typed.strip()
             )
     except ValueError as error:
+        advice = "; for a wallet of this cluster, give `wallet:NAME`" if is_descriptor(typed) else ""
         raise UsageError(
-            f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"
+            f"{typed[:100]} is not a valid {network} address or descriptor ({error}){advice}",
+            code="invalid-address",
         ) from None
     return Payee(typed, text, list_name, one_line(note)[:60], frozenset(scripts), address)
+
+
+def with_wallet_id(node: Node, payee: Payee) -> Payee:
+    """Return a payee with its id if it is a wallet. Raise UsageError unless the node counts that as ours."""
+    if (typed := NamedWallet.read(payee.address)) is None:
+        return payee
+    ours = node.our_wallets()
+    meant = [it for it in ours if typed.name in {"", it.name} and (it.id == typed.id or not typed.has_id)]
+    if len(meant) != 1:
+        choices = map(str, meant) if meant else (wallet.word for wallet in ours)
+        problem = "is ambiguous" if meant else "is not a finished wallet that this node counts as ours"
+        raise UsageError(
+            f"{typed} {problem}; it can name {', '.join(choices) or 'none'}", code="invalid-payee"
+        )
+    text = str(meant[0])
+    return replace(payee, text=text, address=text, scripts=frozenset({meant[0].placeholder}))
 
 
 def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> AllowPlan:

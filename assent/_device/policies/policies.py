@@ -5,7 +5,7 @@ A wallet uses the node's default policy unless it has its own. Pass "" as `walle
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from typing import ClassVar
 
@@ -142,15 +142,29 @@ def removes_rescue(datadir: DataDir, texts: Texts, wallet: str) -> bool:
 
 def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> ProfileComparison:
     """Compare a profile with a wallet's active policy. If the node is stopped, compare with its default policy."""
+    from assent._device.policies.wallet_ids import with_ids_at
+
     node = Node(datadir)
     if node.is_running():
+        texts = with_ids_at(node, texts)
         profiles = profiles_of(datadir.network)
         if (active := _texts_at_running_node(node, wallet)) is not None:
             profiles.adopt(active, NO_WALLET, at_ms=0, policy_ms=0)
     else:
         with opened(datadir, "node") as party:
             profiles = _stored_profiles(party, NO_WALLET, progress)
-    return profiles.weigh(texts, NO_WALLET)
+    return profiles.weigh(_with_active_ids(map(texts_of, profiles.kept.values()), texts), NO_WALLET)
+
+
+def _with_active_ids(active: Iterable[Texts], texts: Texts) -> Texts:
+    """Return a profile with the ids of the wallets that the active ones name. Raise StateError if it lacks others."""
+    from assent._device.policies.wallet_ids import require_wallet_ids, wallets_in, with_ids_of
+
+    for policy in active if wallets_in(texts) else ():
+        with suppress(ValueError):  # it no longer loads
+            texts = with_ids_of(wallets_in(policy), texts)
+    require_wallet_ids(texts)
+    return texts
 
 
 def has_only_electrum(datadir: DataDir) -> bool:
@@ -246,8 +260,10 @@ def set_at_stopped_node(
     """
     # Imported late: most users of this module only read a policy.
     from assent._device.policies.endings import ended_at_stopped_node, warn_of_ends
+    from cluster.admin.policies import with_wallet_ids
 
     with opened(datadir, "node") as party:
+        texts = _with_active_ids(map(texts_of, active_policies(party).values()), texts)
         ends = {} if wallet else ended_at_stopped_node(party, texts)
         warn_of_ends(ends, progress)
         party.keys(unlock(datadir))
@@ -259,6 +275,8 @@ def set_at_stopped_node(
                 "--wallet needs a running node; start it with `assent run` and try again", code="not-running"
             )
         weighing = profiles.weigh(texts, wallet_id)
+        if not weighing.first:
+            with_wallet_ids(profiles, texts)  # raises for a new wallet, which only a running node can check
         direction = "first" if weighing.first else weighing.diff.direction.value
         changes = [] if weighing.first else Difference.all_of(weighing.diff)
         progress(PolicyCompared(direction, changes))

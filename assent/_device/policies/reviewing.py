@@ -64,6 +64,7 @@ def review_change(
         profile_of_texts(texts.text, texts.base, lists),
         old_text,
         new_text,
+        node.wallet_name,
     )
     if change.own and found.files_needed:  # only the node holds the files of its own proposal
         return Reviewed(change)

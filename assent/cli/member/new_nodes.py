@@ -16,6 +16,7 @@ from assent._device.members.reviewing import air_gapped_of, phones_of, review
 from assent._device.members.sent_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, NodeVoter, Voter
 from assent._device.policies.profile_files import read_profile_files
+from assent._device.policies.wallet_ids import require_wallet_ids
 from assent.cli.call import Call
 from assent.cli.joining.phone_choice import gateway_for_newcomer
 from assent.cli.member.invitation import FolderHost, TerminalHost, next_steps
@@ -69,6 +70,8 @@ def node_options(call: Call, options: NewcomerOptions) -> NodeOptions:
         if policy is None
         else read_profile_files(policy, None, call.locate().network, call.output.report)
     )
+    if texts is not None:
+        require_wallet_ids(texts)
     has_client = not options.is_phone and not is_air_gapped
     return NodeOptions(options.threshold, texts, options.listen, has_client, is_air_gapped)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from assent._client.parsing.values import duration_s
-from assent._device.policies.allow_payee import allow_payee, parse_payee, plan_allow
+from assent._device.policies.allow_payee import allow_payee, parse_payee, plan_allow, with_wallet_id
 from assent._device.policies.policies import change_waits
 from assent._device.policies.propose_payee import check_payee_name, shares_its_policy, takes_proposals
 from assent.cli.call import Call, common, passphrase_options
@@ -52,7 +52,8 @@ def policy_allow(
 ) -> None:
     """Add a payee to the nodes' policies.
 
-    ADDRESS is a Bitcoin address, an offer, node:KEY for a Lightning node, or the descriptor of the payee's wallet.
+    ADDRESS is a Bitcoin address, an offer, node:KEY for a Lightning node, the descriptor of the payee's wallet, or
+    wallet:NAME for another wallet of this cluster.
 
     Run the command once, on a node or an approver's device. It proposes the payee to all nodes, and the others consent
     with `assent approve`, or by running the same command.
@@ -64,6 +65,7 @@ def policy_allow(
     \b
     Examples:
       assent policy allow ADDRESS --name landlord
+      assent policy allow wallet:hot
     """
     datadir, timeout_s = call.locate(), duration_s(timeout, "--timeout")
     is_approver = exists(datadir.config_file) and read_config(datadir).role == "person"
@@ -71,6 +73,8 @@ def policy_allow(
     if node is not None:
         node.require_running()
     typed = parse_payee(payee, datadir.network, list_name, note)
+    if node is not None:
+        typed = with_wallet_id(node, typed)
     if node is None or not (here or _is_local(node, wallet, list_name)):
         from assent.cli.policy.propose_payee import propose_to_all
 
@@ -82,8 +86,7 @@ def policy_allow(
         from assent._device.policies.upgrade import report_upgrade
 
         report_upgrade(node, call.output.report)  # an outdated ready policy may take no proposals
-    call.output.talk(f"{plan.payee.note or 'the payee'}: {plan.payee.text}")
-    call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
+    call.output.talk("\n".join(plan.payee.shown))
     confirm(call, "Allow it?", "not allowed", skip=yes)
     result = allow_payee(node, plan, owner_signer(call, node), timeout_s, call.output.report)
     if result.change is not None:

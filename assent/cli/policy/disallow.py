@@ -26,7 +26,7 @@ __all__ = ["policy_disallow"]
 def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
     """Remove a payee from the policies of all nodes, without a cooldown.
 
-    PAYEE is the name under which it was added, or its address, offer, node:KEY or descriptor.
+    PAYEE is the name under which it was added, or its address, offer, node:KEY, descriptor or wallet:NAME.
 
     Run the command once, on an approver's device or a node. Each node at which you may cancel changes removes the
     payee at once from the list of `change.payees`, and ends proposals that would add it. Any other node asks its owner.

@@ -11,6 +11,7 @@ import click
 
 from assent._device.policies.policies import active_texts, simulate
 from assent._device.policies.profile_files import profile_of, read_profile_files
+from assent._device.policies.wallet_ids import with_ids_at
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
@@ -236,7 +237,7 @@ def shadow_policy(
     texts = (
         Texts("")
         if file is None
-        else read_profile_files(file, base, node.datadir.network, call.output.report)
+        else with_ids_at(node, read_profile_files(file, base, node.datadir.network, call.output.report))
     )
     if off and not node.shadow_report():
         raise StateError(

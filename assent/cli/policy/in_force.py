@@ -16,6 +16,7 @@ from assent._device.policies.policies import (
 )
 from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent._device.policies.setting import set_policy
+from assent._device.policies.wallet_ids import with_ids_of
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import unlock_node
 from assent.cli.policy.allow import policy_allow
@@ -156,7 +157,8 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     """
     if new is not None:
         before = profile_of(read_profile_files(old, None, None, call.output.report), str(old))
-        after = profile_of(read_profile_files(new, base, None, call.output.report), str(new))
+        texts = read_profile_files(new, base, None, call.output.report)
+        after = profile_of(with_ids_of(before.named_wallets, texts), str(new))
         weighing = ProfileComparison.of(before, after)
     else:
         datadir = call.locate()

@@ -20,8 +20,7 @@ __all__ = ["propose_to_all"]
 
 def propose_to_all(call: Call, payee: Payee, wallet: str, node: Node | None, *, skip_prompt: bool) -> None:
     """Propose a payee at `node`, or else on an approver's device. Raise Waiting unless it is in force already."""
-    call.output.talk(f"{payee.note or 'the payee'}: {payee.text}")
-    call.output.talk("Verify it with the payee over a different channel than the one it arrived by.")
+    call.output.talk("\n".join(payee.shown))
     confirm(call, "Propose it to all nodes? That is also your consent.", "not proposed", skip=skip_prompt)
     if node is None:
         with as_person(call) as connection:

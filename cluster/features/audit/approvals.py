@@ -175,7 +175,7 @@ def _check_signing_record(
     elif record.policy_digest != (b"" if policy is None else policy.digest):
         broken("signed under a policy that was not active")
     elif (profile := policy and run.profile(policy)) and not list(
-        ways_to_approve(profile, run.as_judged(subject, record), record, state.replies)
+        ways_to_approve(profile, run.as_judged(subject, record), record, state.replies, run.wallets)
     ):
         what = "a spend" if subject.proof is None else "a proof"
         broken(f"signed {what} without the approvals that its policy asks for")

@@ -189,7 +189,7 @@ def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: Node
     for layer, rule in rules_of(profile):
         yield from check.breaches(layer, rule)
     if isinstance(record, SignedRecord) and not isinstance(subject := run.subject(record.request_id), str):
-        ways = ways_to_approve(profile, run.as_judged(subject, record), record, book.replies)
+        ways = ways_to_approve(profile, run.as_judged(subject, record), record, book.replies, run.wallets)
         excesses = list(map(check.tier_breach, ways))
         if excesses and all(excesses):  # N6 reports a spend that nothing can have approved
             yield excesses[0]

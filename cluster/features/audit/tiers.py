@@ -7,14 +7,16 @@ a deny rule, or a limit on the amount or the fee. It is also ruled out by an app
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster.features.audit.budget_model import layers
 from cluster.features.audit.replies import Replies
+from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.wallet import Wallet
 from policy.judging import amounts
 from policy.judging.conditions import said_of
 from policy.judging.facts import Facts, WalletFacts
@@ -46,7 +48,11 @@ _MAXIMUMS = (
 
 
 def ways_to_approve(
-    profile: Profile, subject: Subject, record: SignedRecord, replies: Replies
+    profile: Profile,
+    subject: Subject,
+    record: SignedRecord,
+    replies: Replies,
+    wallets: Mapping[bytes, Wallet],
 ) -> Iterator[Way]:
     """Yield each way in which a policy can have approved a signature: by its tiers, or by a rule beside them."""
     spend, by_owner = subject.spend, subject.spend_id in replies.by_owner
@@ -62,7 +68,7 @@ def ways_to_approve(
         yield []
     rescue = rescue_way(profile) if is_rescue(profile, spend) else None
     for rules in filter(None, (profile, rescue)):
-        files = [_File(layer, _facts(subject)) for layer in layers(rules)]
+        files = [_File(layer, _facts(subject, wallets)) for layer in layers(rules)]
         way = [
             (file.profile, [tier for tier in file.tiers() if _is_approved(tier, subject, record, replies)])
             for file in files
@@ -80,7 +86,7 @@ def _is_approved(tier: Tier, subject: Subject, record: SignedRecord, replies: Re
     return action.ask is None or replies.meet(action.ask, subject.spend_id, by_owner=by_owner)
 
 
-def _facts(subject: Subject) -> Facts:
+def _facts(subject: Subject, wallets: Mapping[bytes, Wallet]) -> Facts:
     charter, wallet = subject.wallet.charter, subject.wallet
     return Facts(
         subject.spend,
@@ -93,6 +99,8 @@ def _facts(subject: Subject) -> Facts:
             t=subject.route.approvals,
             gap_limit=wallet.public.gap_limit,
         ),
+        # Without a roster, a wallet's address is undecidable: the node may not have counted that wallet as ours.
+        wallet_has=KnownWallets(wallets, None).has,
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from cluster.admin.policies import oracles_to_check, texts_in, wallet_named, weighed
+from cluster.admin.policies import oracles_to_check, texts_in, wallet_named, weighed, with_wallet_ids
 from cluster.admin.replies import OraclesAsked
 from cluster.admin.requests import AskOracles
 from cluster.admin.status_replies import Alarm
@@ -39,7 +39,11 @@ def _alarms(node: Node, now: Now) -> list[Alarm]:
 
 
 def _ask(node: Node, request: AskOracles, now: Now, entropy: bytes) -> Result:
-    rule = oracles_to_check(weighed(node, texts_in(request), wallet_named(node, request.wallet)))
+    rule = oracles_to_check(
+        weighed(
+            node, with_wallet_ids(node.judge.profiles, texts_in(request)), wallet_named(node, request.wallet)
+        )
+    )
     if rule is None:
         return OraclesAsked(0), None
     told = node.chain.oracle_backends

@@ -22,6 +22,7 @@ from cluster.io.settings.named_amounts import named_amounts
 from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees, NotedPolicy
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.noted_policy import noted_figures, noted_policy
+from policy.profile.named_wallets import wallet_of
 from policy.profile.profile import Profile
 from taproot import Network, script_to_address
 
@@ -118,7 +119,9 @@ def payee_names(payees: NotedPayees | None, network: str) -> tuple[str, ...]:
 
 
 def address_of(script: bytes, network: str) -> str:
-    """Return a script's address, or `script:HEX` if it has none."""
+    """Return a script's address, or `script:HEX` if it has none. A wallet's placeholder gives `wallet:ID`."""
+    if wallet := wallet_of(script):
+        return str(wallet)
     return script_to_address(script, Network(network)) or f"script:{script.hex()}"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 
 from cluster.io.settings.strict_yaml import (
     MAX_DEPTH,
@@ -13,6 +14,7 @@ from cluster.io.settings.strict_yaml import (
     parse_settings,
 )
 from cluster.io.settings.time_zones import zone_of
+from policy.profile.named_wallets import REFERENCE
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists, missing_list, unpacked
 from policy.profile.profile import Profile
 from policy.profile.read_values import Readers
@@ -53,8 +55,13 @@ def profile_of_text(
     def listed(digest: bytes) -> frozenset[bytes]:
         return unpacked(known[digest]) if digest in known else frozenset({missing_list(digest)})
 
+    @cache
+    def wallet_ids() -> dict[str, bytes]:
+        return {it[2]: bytes.fromhex(it[3]) for it in REFERENCE.finditer(f"{base}\n{text}") if it[3]}
+
+    readers = replace(READERS, payees=listed, wallet_id=lambda name: wallet_ids().get(name, b""))
     try:
-        return read_profile(parse_settings(text, file), replace(READERS, payees=listed), base_profile)
+        return read_profile(parse_settings(text, file), readers, base_profile)
     except ProfileError as wrong:
         raise SettingsError(file, wrong.line, wrong.path, wrong.text) from None
 

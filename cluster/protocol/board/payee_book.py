@@ -15,6 +15,8 @@ from cluster.protocol.inputs.text import name_key
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeReport
+from cluster.protocol.payees.known_wallets import NO_WALLETS
+from cluster.protocol.requests.destinations_shown import WalletNames
 from cluster.protocol.requests.payee_proposals import ACTIONS, NO_PROPOSER, Action, check_proposal
 from taproot import Network
 
@@ -28,8 +30,9 @@ _MAX_EXPANDED = 32
 class PayeeBook:
     """Follows a board. An invalid proposal gets no dossier."""
 
-    def __init__(self, board: Board) -> None:
+    def __init__(self, board: Board, wallet_names: WalletNames = NO_WALLETS.name_of) -> None:
         self.board = board
+        self._wallet_names = wallet_names
         self.touched: dict[bytes, None] = {}
         """At a node, the ids of the dossiers about which a statement has come since it last took them from here."""
         self._is_node = board.roster().node(board.me) is not None
@@ -69,6 +72,7 @@ class PayeeBook:
         """Add a dossier, with the replies and reports that came before it."""
         dossier.network = Network(self.board.roster().network)
         dossier.suspenders = partial(suspenders, self.board)
+        dossier.wallet_names = self._wallet_names
         self._dossiers[dossier.id] = self._of_kind[dossier.kind][dossier.id] = dossier
         if dossier.kind is Action.REMOVE:
             for script in [None] if any(map(is_descriptor, dossier.addresses)) else dossier.scripts:

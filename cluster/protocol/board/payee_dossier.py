@@ -15,10 +15,12 @@ from cluster.protocol.inputs.proposed_payees import scripts_of
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
+from cluster.protocol.payees.known_wallets import NO_WALLETS
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.amount_changes import amount_keys
 from cluster.protocol.requests.consenters import may_send, roles_of
+from cluster.protocol.requests.destinations_shown import WalletNames
 from cluster.protocol.requests.payee_proposals import (
     ACTIONS,
     AHEAD_MS,
@@ -41,7 +43,7 @@ class Dossier:
         expires_at_ms: until when it may loosen a policy. A stop tightens however late it is.
         statement: None if it is from before the board.
         consenters: all who have consented, also if they have cancelled since.
-        network: set once it is in a book, as is `suspenders`.
+        network: set once it is in a book, as are `suspenders` and `wallet_names`.
         suspenders: returns the nodes that have suspended a party.
     """
 
@@ -61,6 +63,7 @@ class Dossier:
     consenters: set[bytes] = field(default_factory=set)
     reports: dict[bytes, PayeeReport] = field(default_factory=dict)
     suspenders: Callable[[bytes], Container[bytes]] = lambda party: ()
+    wallet_names: WalletNames = NO_WALLETS.name_of
 
     @classmethod
     def of(cls, kept: Kept) -> Dossier:

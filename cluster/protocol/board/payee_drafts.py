@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 
 from cluster.errors import UsageError
@@ -15,10 +15,12 @@ from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.payees import MAX_ADDRESSES, PayeeState, ProposedAmounts, ProposedPayee
+from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.amount_changes import check_parts, is_lowering
 from cluster.protocol.requests.payee_proposals import MAX_OPEN, Action, check_proposal, lacks_consents
 from curve import tagged_hash
+from policy.profile.named_wallets import NamedWallet
 from taproot import Network
 
 __all__ = ["Draft", "propose", "same_as"]
@@ -43,6 +45,22 @@ class Draft:
     def is_stop(self) -> bool:
         """True for a removal or a lowering. The amounts must have been checked."""
         return self.kind is Action.REMOVE or (self.kind is Action.AMOUNTS and is_lowering(self.parts))
+
+    def with_wallet_ids(self, known: KnownWallets) -> Draft:
+        """Return an addition with each wallet by its id alone. Raise UsageError unless it is one of ours."""
+
+        def by_id(address: str) -> str:
+            typed = NamedWallet.read(address)
+            return address if typed is None else str(NamedWallet(known.resolve(typed).id))
+
+        try:
+            return (
+                replace(self, addresses=tuple(map(by_id, self.addresses)))
+                if self.kind is Action.ADD
+                else self
+            )
+        except ValueError as error:
+            raise UsageError(str(error), code="invalid-payee") from None
 
 
 def propose(draft: Draft, book: PayeeBook, turn: Turn) -> Dossier:

@@ -11,6 +11,7 @@ from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, amount_changes
 from cluster.protocol.requests.consenters import may_send
+from cluster.protocol.requests.destinations_shown import wallet_shown
 from cluster.protocol.requests.payee_proposals import (
     DISALLOWED,
     MAX_REMOVED_A_DAY,
@@ -23,6 +24,7 @@ from cluster.protocol.requests.payee_proposals import (
 from cluster.protocol.requests.precedents import labelled
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.wording import utc_date
 
 OWN_CHANGE = "own-change"
@@ -84,6 +86,7 @@ REASONS = {
     NO_PROPOSER: "the proposer is suspended or no longer a member",
     "wrong-date": "it is dated in the future; check the proposer's clock, and propose it again",
     "crowded": "too many of the proposer's proposals wait for consents; propose it again later",
+    "not-our-wallet": "it lacks that wallet, or does not count it as ours",
     "name-taken": "another payee has this name",
     "policy-full": (
         "its policy would exceed 200 KiB (about 2,300 named payees), or its list's YAML layout cannot be edited; "
@@ -132,9 +135,14 @@ def missed_line(wallets: Iterable[str]) -> str:
 
 
 def addresses_shown(dossier: Dossier) -> list[str]:
-    """Return every address in full. A descriptor has its range."""
+    """Return every address in full. A descriptor has its range, and a wallet the name that this device knows."""
     span = f" (addresses 0 to {DESCRIPTOR_ADDRESSES - 1})"
-    return [address + span * is_descriptor(address) for address in dossier.addresses]
+    return [
+        wallet_shown(wallet.id, dossier.wallet_names)
+        if (wallet := NamedWallet.read(address))
+        else address + span * is_descriptor(address)
+        for address in dossier.addresses
+    ]
 
 
 def missing_at(dossier: Dossier, node: bytes, roster: Roster) -> list[str]:

@@ -7,6 +7,7 @@ from functools import lru_cache
 
 from cluster.protocol.inputs.amounts import is_amount, unit_of
 from cluster.protocol.inputs.destinations import looks_like_payee
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.wording import shown, shown_in_ascii
 from taproot import Network, descriptor_scripts, payee_text, read_payee
 
@@ -47,9 +48,11 @@ def is_descriptor(address: str) -> bool:
 
 
 def check_address(address: str, network: Network) -> None:
-    """Raise ValueError unless `address` is a descriptor, or an address, node or offer in its one spelling."""
+    """Raise ValueError unless `address` is a descriptor, or an address, node, offer or wallet in its one spelling."""
     try:
-        if is_descriptor(address):
+        if wallet := NamedWallet.read(address):
+            is_valid = not wallet.name  # every device shows its own name for the id
+        elif is_descriptor(address):
             is_valid = bool(_DESCRIPTOR.fullmatch(address) and descriptor_scripts(address, 0, 0, network))
         else:
             is_valid = payee_text(read_payee(address, network), network) == address
@@ -64,6 +67,8 @@ def check_address(address: str, network: Network) -> None:
 @lru_cache(maxsize=4096)
 def scripts_of(address: str, network: Network) -> frozenset[bytes]:
     """Return the scripts that a checked address stands for. Raise ValueError if a descriptor has too few."""
+    if wallet := NamedWallet.read(address):
+        return frozenset({wallet.placeholder})
     if is_descriptor(address):
         return frozenset(descriptor_scripts(address, 0, DESCRIPTOR_ADDRESSES - 1, network))
     return frozenset({read_payee(address, network)})

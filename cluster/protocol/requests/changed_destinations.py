@@ -14,8 +14,14 @@ from itertools import groupby
 
 from cluster.errors import one_line
 from cluster.protocol.inputs.text import name_key
-from cluster.protocol.requests.destinations_shown import DestinationShown, PayeeFileNeeded
+from cluster.protocol.requests.destinations_shown import (
+    DestinationShown,
+    PayeeFileNeeded,
+    WalletNames,
+    wallet_shown,
+)
 from policy.comparing.clause_words import action_words
+from policy.profile.named_wallets import NamedWallet, wallet_of
 from policy.profile.payee_lists import missing_list
 from policy.profile.profile import Clause, Profile
 from policy.profile.read_values import PAYEE_FILE
@@ -64,8 +70,20 @@ class ChangedDestinations:
         files_needed: the new profile's payee files whose use changes, and which this device lacks.
     """
 
-    def __init__(self, old: Profile | None, new: Profile, old_text: str = "", new_text: str = "") -> None:
-        """Compare two profiles, or list all of a first one. Their texts, with the bases', supply only the names."""
+    def __init__(
+        self,
+        old: Profile | None,
+        new: Profile,
+        old_text: str = "",
+        new_text: str = "",
+        wallet_names: WalletNames | None = None,
+    ) -> None:
+        """Compare two profiles, or list all of a first one. Their texts, with the bases', supply only the names.
+
+        Without `wallet_names`, a wallet is shown by its id, and its name as a claim.
+        """
+        self._wallet_names = wallet_names
+        self._claims = {it.id: it.name for it in (*(old or new).named_wallets, *new.named_wallets)}
         self._network = new.network
         self._names = _comments(old_text) | _comments(new_text)
         self._files = {
@@ -97,6 +115,11 @@ class ChangedDestinations:
             gained = _bounded([words for gains, words in rules if gains])
             lost = _bounded([words for gains, words in rules if not gains])
             for item in items:
+                if wallet := wallet_of(item.script):
+                    yield DestinationShown(
+                        self._text(item.script), item.change, gained, lost, self._claim(wallet)
+                    )
+                    continue
                 written = item.descriptor or self._text(item.script)
                 to = f"descriptor {one_line(written)}, {item.indexes}" if item.descriptor else written
                 yield DestinationShown(to, item.change, gained, lost, self._names.get(written.lower()))
@@ -137,7 +160,14 @@ class ChangedDestinations:
                         bits[script] |= bit
         return dict(bits)
 
+    def _claim(self, wallet: NamedWallet) -> str | None:
+        """Return the name that the text gives a wallet, unless this device knows it by the same."""
+        claimed = NamedWallet(wallet.id, self._claims[wallet.id])
+        return None if str(claimed) == self._text(wallet.placeholder) else claimed.name or None
+
     def _text(self, script: bytes) -> str:
+        if wallet := wallet_of(script):
+            return str(wallet) if self._wallet_names is None else wallet_shown(wallet.id, self._wallet_names)
         if script in self._files:
             return f"every address in {self._files[script]}, which this device does not have"
         return _KEYWORDS.get(script) or payee_text(script, self._network) or f"script:{script.hex()}"

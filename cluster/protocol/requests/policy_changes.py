@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.policies import PolicyChange
-from cluster.protocol.requests.destinations_shown import destination_lines
+from cluster.protocol.requests.destinations_shown import WalletNames, destination_lines
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare
@@ -113,14 +113,18 @@ class Reading:
                 raise ValueError(f"a consent needs {file}, so that its addresses can be shown")
 
 
-def destinations_between(old: Profile, new: Profile, old_text: str, new_text: str) -> ChangedDestinations:
+def destinations_between(
+    old: Profile, new: Profile, old_text: str, new_text: str, wallet_names: WalletNames
+) -> ChangedDestinations:
     """Find the destinations whose use differs between two profiles. Each text includes that of the base."""
     from cluster.protocol.requests.changed_destinations import ChangedDestinations  # few runs see a change
 
-    return ChangedDestinations(old, new, old_text, new_text)
+    return ChangedDestinations(old, new, old_text, new_text, wallet_names)
 
 
-def read_change(change: PolicyChange, read: ReadTexts, payees: PayeeLists = NO_PAYEES) -> Reading:
+def read_change(
+    change: PolicyChange, read: ReadTexts, wallet_names: WalletNames, payees: PayeeLists = NO_PAYEES
+) -> Reading:
     """Parse and compare both profiles of a change. Raises BadMessage unless they load and match their digests."""
     try:
         old = read(change.old_text, change.old_base, payees)
@@ -130,7 +134,7 @@ def read_change(change: PolicyChange, read: ReadTexts, payees: PayeeLists = NO_P
     if (old.digest, new.digest) != (change.base_digest, change.digest):
         raise BadMessage("change-digest", "the profiles in the change do not match their digests")
     texts = f"{change.old_text}\n{change.old_base}", f"{change.text}\n{change.base}"
-    return Reading(compare(old, new), rule_of(old), destinations_between(old, new, *texts))
+    return Reading(compare(old, new), rule_of(old), destinations_between(old, new, *texts, wallet_names))
 
 
 def describe_destinations(destinations: ChangedDestinations, *, is_whole: bool) -> list[str]:

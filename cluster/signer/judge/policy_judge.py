@@ -358,6 +358,7 @@ class PolicyJudge(Timekeeper):
             needs_grant=self._needs_grant(subject),
             intent=self._intent(subject),
             listed_since_ms=self._listed_since(wallet.wallet_id),
+            wallet_has=self.profiles.wallets.has,
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
             funds_channel=bool(self._gated(subject).funding),

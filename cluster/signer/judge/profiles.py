@@ -12,11 +12,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.payees.known_wallets import NO_WALLETS
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.listed import listed_in, pack_dates
 from policy.comparing.diff import Diff, Direction, compare
 from policy.profile.later_nodes import with_later_roles
+from policy.profile.named_wallets import REFERENCE
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 
@@ -80,6 +82,9 @@ class Profiles:
 
     filters_fault = ""
     """Why this device cannot follow blocks by their filters, or "" if it can."""
+
+    wallets = NO_WALLETS
+    """The wallets that a profile can name. A node sets them."""
 
     def __init__(self, read: ReadPolicy, network: str, later_roles: Collection[str] = ()) -> None:
         """Start with no profiles. Only profiles for `network` may be activated.
@@ -180,14 +185,26 @@ class Profiles:
         return with_later_roles(self._read(texts.text, texts.base, self._lists_for(texts)), self._later_roles)
 
     def read_whole(self, texts: Texts) -> Profile:
-        """Parse a profile for judging. Raises ValueError if it is invalid or one of its payee files is missing."""
+        """Parse a profile for judging. Raises ValueError if it is invalid, or lacks a payee file or a wallet's id."""
         profile = self.read(texts)
         if profile.missing_payees:
             names = ", ".join(sorted(digest.hex()[:16] for digest in profile.missing_payees))
             raise ValueError(
                 f"the payee files with digest {names} are missing; put them next to the profile and try again"
             )
+        for wallet in (wallet for wallet in profile.named_wallets if not wallet.has_id):
+            raise ValueError(f"only a running node that has {wallet} can add it to its policy; set it there")
         return profile
+
+    def with_wallet_ids(self, texts: Texts) -> Texts:
+        """Return a new profile with the id of each wallet that it names. Raise ValueError unless all are ours."""
+        if not REFERENCE.search(texts.text + texts.base) or not (named := self.read(texts).named_wallets):
+            return texts
+        from cluster.signer.judge.wallet_ids import resolved, with_ids  # imported late: few profiles need it
+
+        active = (wallet for key in self._records for wallet in self._profile(key).named_wallets)
+        wallets = resolved(named, self.wallets, active)
+        return Texts(with_ids(texts.text, wallets), with_ids(texts.base, wallets), texts.payees)
 
     def lists_of(self, texts: Texts) -> PayeeLists:
         """Return the payee lists that a profile refers to, for storing with it. Raises ValueError if one is missing."""

@@ -420,6 +420,15 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
         assert judge(USES_ALL, replace(ALL_KNOWN, spend=claim)).outcome is not Outcome.REFUSE
         assert judge(USES_ALL, replace(ALL_KNOWN, spend=claim, **change_)).outcome is Outcome.REFUSE
         return
+    if name == "wallet_has":  # only a rule that names a wallet uses it
+        named = profile(tier("when: {pays_only: [wallet:hot]}\n    then: approve"))
+        outputs = tuple(replace(it, script_type="p2tr") for it in ALL_KNOWN.spend.outputs)
+        known = replace(
+            ALL_KNOWN, spend=replace(ALL_KNOWN.spend, outputs=outputs), wallet_has=lambda *_: True
+        )
+        assert judge(named, known).outcome is Outcome.APPROVE
+        assert judge(named, replace(known, **change_)).outcome is Outcome.REFUSE
+        return
     if name == "calendar_ms":  # only conditions on the date and time use it
         hours = profile(tier("when: {hours: 00:00-24:00}\n    then: approve"))
         assert judge(hours, ALL_KNOWN).outcome is Outcome.APPROVE

@@ -19,6 +19,7 @@ from cluster.io.settings.payee_files import parse_payees, payee_list
 from cluster.io.settings.user_files import unwrapped
 from cluster.protocol.messages.kinds import PolicyChange
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.destinations_shown import WalletNames
 from cluster.signer.node.node import Node
 from policy.comparing.diff import compare
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -34,7 +35,11 @@ class _File(Struct, frozen=True):
 
 
 def review_files(
-    request: Json, change: ChangeTexts | PolicyChange, network: str, held: PayeeLists = NO_PAYEES
+    request: Json,
+    change: ChangeTexts | PolicyChange,
+    network: str,
+    wallet_names: WalletNames,
+    held: PayeeLists = NO_PAYEES,
 ) -> dict[str, object]:
     """Return a change's differences and destinations, the files that it still needs, and the `payees` for a consent.
 
@@ -47,7 +52,7 @@ def review_files(
     lists = (*held, *chosen)
     old = profile_of_texts(change.old_text, change.old_base, lists)
     new = profile_of_texts(change.text, change.base, lists)
-    found = ChangedDestinations(old, new, old_text, new_text)
+    found = ChangedDestinations(old, new, old_text, new_text, wallet_names)
     return {
         "changes": to_builtins(Difference.all_of(compare(old, new))),
         "destinations": to_builtins(list(found)),
@@ -60,7 +65,8 @@ def review_files(
 def review_files_at(node: Node, request: Json) -> dict[str, object]:
     """Act as `review_files` for a phone's node, on the change with the request's `id`."""
     texts = change_texts(node, id_of(request, "id"))
-    return review_files(request, texts, node.roster.network, lists_in(payee_files(node).payees))
+    held = lists_in(payee_files(node).payees)
+    return review_files(request, texts, node.roster.network, node.judge.profiles.wallets.name_of, held)
 
 
 def _files_in(request: Json) -> list[_File]:

@@ -64,7 +64,9 @@ class ApproverProposals:
         """Return the payee with this address, or that a proposal added under this name. Raise UsageError if none."""
         person, wallet_id = self.person, _wallet_id(self.person, request.wallet)
         return dict(
-            to_builtins(find_payee(request.payee, wallet_id, person.payees.book, person.roster, self.now_ms))
+            to_builtins(
+                find_payee(request.payee, wallet_id, person.payees.book, person.known_wallets, self.now_ms)
+            )
         )
 
     def proposed(self) -> Facts:
@@ -78,7 +80,9 @@ class ApproverProposals:
 
         if (view := self.person.changes.views.get(id_of(request, "id"))) is None:
             raise StateError("this request is no longer open", code="request-closed")
-        return review_files(request, view.change, self.person.roster.network)
+        return review_files(
+            request, view.change, self.person.roster.network, self.person.known_wallets.name_of
+        )
 
     def _dossiers(self) -> Iterator[Dossier]:
         return iter(self.person.payees.book.dossiers.values())

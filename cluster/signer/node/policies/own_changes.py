@@ -247,9 +247,8 @@ class Changes:
         old, record = profiles.profile_for(wallet_id), profiles.in_force(wallet_id)
         assert old is not None  # a change always loosens an active profile
         assert record is not None
-        return destinations_between(
-            old, profiles.read_whole(texts), f"{record.text}\n{record.base}", f"{texts.text}\n{texts.base}"
-        )
+        both = f"{record.text}\n{record.base}", f"{texts.text}\n{texts.base}"
+        return destinations_between(old, profiles.read_whole(texts), *both, profiles.wallets.name_of)
 
     def ended_by(self, texts: Texts, wallet_id: bytes) -> list[Pending]:
         """Return the waiting changes that would end if `texts` became the policy that is stored under `wallet_id`."""

@@ -283,7 +283,10 @@ class PeerChanges:
 
     def _compare(self, heard: Announced, payees: PayeeLists = NO_PAYEES) -> Reading:
         """Parse and compare both profiles. Raises BadMessage unless they load and match their digests."""
-        return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)), payees)
+        profiles = self._judge.profiles
+        return read_change(
+            heard.change, lambda *texts: profiles.read(Texts(*texts)), profiles.wallets.name_of, payees
+        )
 
 
 def _require_seen(reading: Reading, answer: Answer) -> None:

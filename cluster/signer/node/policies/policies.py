@@ -11,6 +11,7 @@ from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Hello, WalletState
+from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.changes import ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
@@ -45,6 +46,7 @@ class PolicyHandler:
         self._roster = roster
         self._judge = judge
         self._wallets = wallets
+        judge.profiles.wallets = KnownWallets(wallets, roster, judge.suspensions.keys)
         self.own = Changes(roster, board, judge, catch_up)
         self.heard = PeerChanges(roster, board, judge, wallets)
         self.payee_gate: PayeeGate | None = None
@@ -96,6 +98,7 @@ class PolicyHandler:
         """
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
             raise ValueError("this node has no such wallet")
+        texts = self.profiles.with_wallet_ids(texts)
         missing = impossible_consents(rule_of(self.profiles.read(texts)), self._roster)
         old = self.profiles.profile_for(wallet_id)
         # A role that has become vacant must not keep the owner from tightening the policy.

@@ -474,7 +474,8 @@ def test_one_node_does_not_choose_what_a_name_removes():
     world.stop("node2")
     world.push([world.signed("node2", StatementKind.PAYEE_NAME, bytes(32), lie)], to=("node0",))
     world.settle(11_000)
-    found = find_payee("acme", NO_WALLET, world.fetch("cara").payees.book, world.roster, world.now.wall_ms)
+    cara = world.fetch("cara")
+    found = find_payee("acme", NO_WALLET, cara.payees.book, cara.known_wallets, world.now.wall_ms)
     assert found.addresses == [ACME]
 
 

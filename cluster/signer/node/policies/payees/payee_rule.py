@@ -60,6 +60,7 @@ from cluster.signer.node.policies.payees.policy_past import Tightening
 from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
 from policy.profile.change_rule import ChangeRule
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.profile import Profile
 
 TAKEN = PayeeReport(PayeeState.IN_FORCE)
@@ -71,7 +72,7 @@ class PayeeRule(Part):
 
     def __init__(self, node: Surroundings) -> None:
         self._node, self._me, self._roster, self._judge = node, node.me, node.roster, node.judge
-        self.book = PayeeBook(node.board)
+        self.book = PayeeBook(node.board, node.judge.profiles.wallets.name_of)
         self.decisions = Decisions(self.book)
         self.timed = self.decisions.timed
         self.ages: dict[bytes, Age] = {}
@@ -195,10 +196,12 @@ class PayeeRule(Part):
 
     def _faults_of_payee(self, dossier: Dossier, profile: Profile) -> dict[str, bool]:
         namesakes = (it for it in payees_named(self._node.board, dossier.name) if self._me in it.listed_at)
+        wallets = filter(None, map(NamedWallet.read, dossier.addresses))
         return {
             "no-list": not rule_of(profile).payees,
             "no-channels": not profile.channel_rules
             and any(address.startswith("offer:") for address in dossier.addresses),
+            "not-our-wallet": not all(self._judge.profiles.wallets.name_of(it.id) for it in wallets),
             "name-taken": any(not dossier.is_same_payee(it.addresses) for it in namesakes),
         }
 

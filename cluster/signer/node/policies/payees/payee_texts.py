@@ -8,9 +8,11 @@ from dataclasses import dataclass
 from cluster.protocol.inputs.proposed_payees import list_item, scripts_of
 from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.messages.payees import ProposedPayee
+from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.carried_changes import WithEdits
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.payee_lists import PayeeLists
 from policy.profile.profile import Profile
 from policy.profile.values import Destinations
@@ -98,9 +100,9 @@ def paying_tiers(profile: Profile) -> list[str]:
 
 def with_proposed(proposal: ProposedPayee, old: Texts, profiles: Profiles, with_payee: WithPayee) -> Texts:
     """Return a policy with the payee in each list of `change.payees`. Raise ValueError if it does not fit."""
-    profile = profiles.read_whole(old)
-    base = old.base if profile.base is None else _grown(old.base, profile.base, proposal, with_payee)
-    new = Texts(_grown(old.text, profile, proposal, with_payee), base, old.payees)
+    profile, wallets = profiles.read_whole(old), profiles.wallets
+    base = old.base if profile.base is None else _grown(old.base, profile.base, proposal, with_payee, wallets)
+    new = Texts(_grown(old.text, profile, proposal, with_payee, wallets), base, old.payees)
     if new != old and len(new) > MAX_GROWN_BYTES:
         raise ValueError("the policy is too large")
     # The edit works on text, so an unusual layout could make it miss the list or hit another.
@@ -114,11 +116,15 @@ def with_proposed(proposal: ProposedPayee, old: Texts, profiles: Profiles, with_
     return new
 
 
-def _grown(text: str, profile: Profile, proposal: ProposedPayee, with_payee: WithPayee) -> str:
+def _grown(
+    text: str, profile: Profile, proposal: ProposedPayee, with_payee: WithPayee, wallets: KnownWallets
+) -> str:
     name = profile.change.payees
     for address in proposal.addresses if name in profile.lists else ():
         if not scripts_of(address, profile.network) <= profile.lists[name].scripts:
-            text = with_payee(text, name, list_item(address), proposal.name)
+            wallet = NamedWallet.read(address)
+            item = str(NamedWallet(wallet.id, wallets.name_of(wallet.id))) if wallet else list_item(address)
+            text = with_payee(text, name, item, proposal.name)
     return text
 
 
