@@ -76,7 +76,10 @@ def _explain_at_node(call: Call, typed_id: str) -> None:
         return
     rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
     people = people_in(members_if_known(node.datadir))
-    rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown, people))]
+    rows += [
+        output.amounts(row)
+        for row in (*spend_rows_of(shown, lists_all=output.verbose), *status_rows(shown, people))
+    ]
     reasons = [output.amounts(one_line(line)) for line in verdict.lines]
     level = _VERDICT_LEVELS.get(verdict.decision, Level.WARNING)
     rows += [output.styled(summary, level) for summary in reasons[:1]] + reasons[1:]

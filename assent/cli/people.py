@@ -15,12 +15,19 @@ from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.entry_rows import payee_entry
 from assent.cli.output import Output, words_table
 from assent.cli.prompts import after_approval
-from assent.cli.request_rows import AFTER_PROOF, after_rejection, approval_rows, print_addresses, spend_rows
+from assent.cli.request_rows import (
+    AFTER_PROOF,
+    after_rejection,
+    approval_rows,
+    print_addresses,
+    spend_rows,
+    with_levels,
+)
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
 from cluster.admin.dates import local_date
 from cluster.admin.proof_shown import proof_lines, proof_warnings
-from cluster.admin.request_details import named_payments, payment_progress, requester_says
+from cluster.admin.request_details import payment_progress, payments_at_approver, requester_says
 from cluster.devices.client_views import ENDED
 from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection, now
@@ -53,7 +60,7 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
         payees = [] if gatherer else list_payees(connection)
     roster = connection.person.roster
-    paragraphs = [call.output.amounts(request_text(request, roster)) for request in listed.readable]
+    paragraphs = [request_text(call.output, request, roster) for request in listed.readable]
     paragraphs += map(payee_entry, payees)
     for request_id, code in listed.unreadable.items():
         warning = f"request {request_id.hex()} CANNOT BE READ ({code}): do not approve it"
@@ -146,7 +153,7 @@ def _print_reply(
     )
 
 
-def request_text(request: OpenRequest, roster: Roster) -> str:
+def request_text(output: Output, request: OpenRequest, roster: Roster) -> str:
     """Return a request as an approver reads it."""
     view, subject = request.view, request.view.subject
     person = roster.person_of(subject.client)
@@ -157,13 +164,18 @@ def request_text(request: OpenRequest, roster: Roster) -> str:
         f"  {approver.wallet_title(subject.wallet, roster)}",
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
-    rows += spend_rows(_lines(request), named_payments(subject), requester_says(subject))
+    rows += spend_rows(
+        _lines(request), payments_at_approver(view), requester_says(subject), lists_all=output.verbose
+    )
     rows.append(f"  match words: {request_words(subject.request_id)}")
     is_sending = subject.is_channel_payment and view.state == "signing"
     rows.append(
         f"  state {payment_progress(view.codes, is_sending=is_sending) or view.state}, as the coordinator says"
     )
-    return "\n".join([*rows, *approval_rows(request.approvals, [entry.name for entry in roster.people])])
+    rows += approval_rows(request.approvals, [entry.name for entry in roster.people])
+    return "\n".join(
+        output.styled(output.amounts(row), level) for row, level in with_levels(rows, request.precedents)
+    )
 
 
 def _lines(request: OpenRequest) -> list[str]:
@@ -197,7 +209,7 @@ def request_facts(request: OpenRequest, roster: Roster) -> dict[str, object]:
         "txid": subject.spend.txid_hex or None,
         "sent_sats": subject.spend.sent_sats,
         "fee_sats": subject.spend.fee_sats,
-        "payments": named_payments(subject),
+        "payments": payments_at_approver(view),
         **({"channel_payment": channel_payment_of(subject.spend)} if subject.is_channel_payment else {}),
         **Unusual.of(subject.spend, request.replaces, present).facts(),
     }

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 import time
-from collections import deque
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from assent._client.signing.awaited_words import (
     awaited_line,
@@ -15,13 +13,15 @@ from assent._client.signing.awaited_words import (
     still_condition,
     still_text,
 )
-from assent.cli.output import Output, foreign
+from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
-from cluster.admin.pending import ApprovalEnds, Approvals, Payment, ProofShown, RequesterSays, RequestShown
+from cluster.admin.payee_lines import claim_line, is_warning, payment_lines
+from cluster.admin.pending import ApprovalEnds, Approvals, ProofShown, RequesterSays, RequestShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.payees.shown import Payment
 from policy.judging.tags import HOURS, NODE_BEHIND, awaits_chain
 from policy.profile.wording import duration, remaining, sats, share
 
@@ -37,6 +37,7 @@ __all__ = [
     "spend_rows",
     "spend_rows_of",
     "status_rows",
+    "with_levels",
 ]
 
 AFTER_PROOF = "once enough nodes approve, `assent prove` on the requesting device gives the proof"
@@ -57,16 +58,23 @@ _OPEN = {
 }
 
 
-def request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
+def request_rows(
+    request: RequestShown, people: Collection[str], *, lists_all: bool = False
+) -> list[tuple[str, Level]]:
     """Return the lines that describe a request at a node, each with its colour level."""
-    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
     rows = [] if request.proof else [f"{origin_row(request)}, state {request.state}"]
-    rows += [*spend_rows_of(request), *_balance_rows(request)]
+    rows += [*spend_rows_of(request, lists_all=lists_all), *_balance_rows(request)]
     rows += [f"  match words: {request.match_words}"] if request.match_words else []
     rows += status_rows(request, people)
     level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
     reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
-    return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
+    return with_levels(rows, request.warnings or ()) + reasons
+
+
+def with_levels(rows: Iterable[str], warnings: Iterable[str]) -> list[tuple[str, Level]]:
+    """Return each line of a request with its colour level."""
+    warning_rows = {f"  {one_line(line)}" for line in warnings}
+    return [(row, Level.WARNING if row in warning_rows or is_warning(row) else Level.INFO) for row in rows]
 
 
 def _balance_rows(request: RequestShown) -> list[str]:
@@ -83,39 +91,34 @@ def _balance_rows(request: RequestShown) -> list[str]:
 
 
 def spend_rows(
-    lines: Sequence[str],
-    payments: Sequence[Payment],
-    says: RequesterSays,
-    own_wallets: Mapping[str, str] | None = None,
+    lines: Sequence[str], payments: Sequence[Payment], says: RequesterSays | None, *, lists_all: bool = False
 ) -> list[str]:
-    """Return the `lines` that describe a transaction, with each payee's name below its address, and the note."""
-    payees = deque(payments)
-    rows = []
-    for line in lines:
-        rows.append(f"  {one_line(line)}")
-        if payees and _is_about(line, payees[0]):
-            payee = payees.popleft()
-            if wallet := (own_wallets or {}).get(payee.to):
-                rows.append(
-                    f"    this node has verified that the address belongs to its wallet {one_line(wallet)}"
-                )
-            elif payee.unverified_name:
-                rows.append(f"    {_claim('payee', payee.unverified_name)}")
-    return [*rows, *_note_rows(says)]
+    """Return the `lines` that describe a transaction, with who each payee is, and the note.
+
+    A batch shows only what is new or has changed, unless `lists_all` is set.
+    """
+    before, after, described = list[str](), list[str](), list[list[str]]()
+    for line in map(one_line, lines):
+        if len(described) < len(payments) and _is_about(line, payments[len(described)]):
+            described.append([line])
+        elif described and not after and line.startswith(" "):
+            described[-1].append(line)
+        else:
+            (after if described else before).append(line)
+    rows = [*before, *payment_lines(payments, described, lists_all=lists_all), *after]
+    rows += [claim_line("note", says.note)] if says and says.note else []
+    rows += [claim_line("entered on", says.origin)] if says and says.origin else []
+    return [f"  {row}" for row in rows]
 
 
 def _is_about(line: str, payee: Payment) -> bool:
-    # An indented line can quote an invoice's words. Of a script, a line has only the first 24 bytes.
-    return not line.startswith(" ") and payee.to.removeprefix("script:")[:48] in line
+    # Of a script, a line has only the first 24 bytes.
+    return line.startswith("pay ") and payee.to.removeprefix("script:")[:48] in line
 
 
-def spend_rows_of(request: RequestShown) -> list[str]:
-    """Return `spend_rows` for a node's description of a request. An older node gives the note as one text.
-
-    A proof is never shown without its wallet and its requester.
-    """
-    says = request.requester_says or RequesterSays(request.note or "", "", 0)
-    rows = spend_rows(request.lines, request.payments or (), says, request.own_wallets)
+def spend_rows_of(request: RequestShown, *, lists_all: bool = False) -> list[str]:
+    """Return `spend_rows` for a node's description of a request. A proof comes with its wallet and its requester."""
+    rows = spend_rows(request.lines, request.payments or (), request.requester_says, lists_all=lists_all)
     return [origin_row(request), *rows] if request.proof else rows
 
 
@@ -239,18 +242,3 @@ def after_rejection(approvals: Approvals | None, *, is_proof: bool = False) -> s
         f"others {verb} sign this {'text' if is_proof else 'payment'} without you; "
         "to stop it, ask them to reject it too, or freeze the wallet (`assent pages stolen-device`)"
     )
-
-
-def _note_rows(says: RequesterSays) -> Iterator[str]:
-    if says.more_names:
-        yield f"  the requester says: {says.more_names} more payees have names, which did not fit"
-    if says.note:
-        yield f"  {_claim('note', says.note)}"
-    if says.origin:
-        yield f"  {_claim('entered on', says.origin)}"
-
-
-def _claim(what: str, text: str) -> str:
-    # A closing quote or a run of spaces would let the text end its own line, and imitate the next one.
-    plain = re.sub(" +", " ", text).replace("“", '"').replace("”", '"')
-    return f"the requester says: {what} {foreign(plain)}"

@@ -22,8 +22,7 @@ from cluster.protocol.records.rejections import RejectionRecord
 from cluster.protocol.records.sources import RefusedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.payment_orders import MAGIC
-from cluster.protocol.requests.subject import Subject, parse_request
+from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.tags import OWNER_NO
 from taproot import Spend
@@ -78,7 +77,6 @@ class Answered:
         self._owner: dict[bytes, bool] = {}
         self._policy_refused: set[bytes] = set()
         self._signed: set[bytes] = set()
-        self._paid: dict[tuple[bytes, bytes], bool] = {}
 
     def catch_up(self, records: Sequence[Record]) -> Answered:
         """Read the records that were appended to `records` since the last call."""
@@ -130,23 +128,6 @@ class Answered:
             if spend is not None and any(coin.outpoint in coins for coin in spend.inputs):
                 yield spend
 
-    def has_paid(self, subject: Subject, payee: bytes, wallets: Mapping[bytes, Wallet]) -> bool:
-        """Return True if the device approved another transaction of this wallet that pays `payee`."""
-
-        def pays(asked: Asked) -> bool:
-            is_other = asked.wallet_id == subject.wallet.wallet_id and asked.spend_id != subject.spend_id
-            # An invoice holds its payee only in encoded form, so every order to pay one is parsed.
-            parts = [payee, MAGIC] if subject.is_channel_payment else [payee]
-            if not is_other or not self.is_approved(asked) or not asked.mentions(parts):
-                return False
-            spend = asked.spend(wallets)
-            return spend is not None and any(output.payee == payee for output in spend.outputs_to_others)
-
-        key = subject.spend_id, payee
-        if key not in self._paid:
-            self._paid[key] = any(map(pays, self.newest()))
-        return self._paid[key]
-
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         match entry:
             case RequestRecord(request=request):
@@ -186,4 +167,3 @@ class Answered:
         if request_id in self.requests:
             self.requests[request_id].spend_id = spend_id
         self._owner[spend_id] = yes
-        self._paid.clear()

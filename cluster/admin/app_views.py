@@ -6,24 +6,24 @@ from collections import deque
 from collections.abc import Iterable
 
 from cluster.admin.facts import called, findable_index, no_policy
-from cluster.admin.pending import InvoiceOrdered, InvoicePaid, Payment, PolicyWeighed
+from cluster.admin.pending import InvoiceOrdered, InvoicePaid, PolicyWeighed
 from cluster.admin.policies import texts_in, wallet_named, weighed, weighed_facts, with_wallet_ids
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError
 from cluster.protocol.messages.states import Stage
+from cluster.protocol.payees.shown import Payment, payee_or_script
 from cluster.protocol.records.journal import FinalRecord, SignedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
 from cluster.signer.node.node import Node
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
-from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
+from taproot import RECEIVE, Network, Spend, WalletPath
 
 __all__ = [
     "channel_payment_of",
     "describe_policy",
     "invoices_of",
-    "payments_of",
     "receive_address",
     "signed_spends",
     "weigh_policy",
@@ -43,11 +43,6 @@ def weigh_policy(node: Node, request: WeighPolicy) -> PolicyWeighed:
     direction, changes = weighed_facts(node, weighing, texts, wallet_id)
     ends = ended_by_policy(node, texts, wallet_id)
     return PolicyWeighed(weighing.digest.hex(), weighing.loosens, direction, changes, ends)
-
-
-def payments_of(spend: Spend) -> list[Payment]:
-    """Return the payee and amount of each output that leaves the wallet."""
-    return [_payment(output.payee, output.amount_sats, spend.network) for output in spend.outputs_to_others]
 
 
 def invoices_of(spend: Spend) -> list[InvoicePaid]:
@@ -79,10 +74,6 @@ def channel_payment_of(spend: Spend) -> InvoiceOrdered | None:
         invoice.issuer,
         invoice.is_blinded,
     )
-
-
-def _payment(script: bytes, amount_sats: int, network: Network) -> Payment:
-    return Payment(payee_text(script, network) or f"script:{script.hex()}", amount_sats)
 
 
 def _complete_wallet(node: Node, name: str) -> WalletProposal:
@@ -139,7 +130,9 @@ def signed_spends(node: Node, request: ListSigned, records: Iterable[Record]) ->
         SignedHere(
             id=spend.request_id.hex(),
             at_ms=spend.at_ms,
-            payments=tuple(_payment(script, sats, network) for script, sats in spend.payments),
+            payments=tuple(
+                Payment(payee_or_script(script, network), sats) for script, sats in spend.payments
+            ),
             fee_sats=spend.fee_sats,
             client=spend.initiator,
             final=spend.request_id in final,

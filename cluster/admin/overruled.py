@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.admin.answered import Answered, Asked
-from cluster.admin.pending import Payment
 from cluster.admin.refusals import Overruled, OwnView, Transfer
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Spend
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
@@ -29,20 +29,20 @@ _SUMMED = {
 
 def payment_lines(
     payments: Sequence[Payment],
-    described: Mapping[int, Sequence[str]],
+    described: Sequence[Sequence[str]],
     *,
     source: str = REQUESTER,
     lists_all: bool = False,
 ) -> list[str]:
     """Return the lines about all payees. A batch leads with those that need attention, and sums up the others.
 
-    `described` has each payment's own lines, by its place in `payments`. `source` introduces a claimed name.
+    `described` has the lines of each payment itself. `source` introduces a claimed name.
     """
-    places = {id(payment): place for place, payment in enumerate(payments)}
+    own_lines = dict(zip(map(id, payments), described, strict=True))
 
     def lines_of(group: Sequence[Payment]) -> Iterator[str]:
         for payment in group:
-            first, *details = described[places[id(payment)]]
+            first, *details = own_lines[id(payment)]
             yield from (first, *(f"  {line}" for line in payee_lines(payment, source)), *details)
 
     changed, usual = changed_first(payments), [payment for payment in payments if not payment.attention]

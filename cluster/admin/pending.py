@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec import UNSET, Struct, UnsetType
 
 from cluster.admin.end_replies import ChangeEnd
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.requests.destinations_shown import DestinationShown, PayeeFileNeeded
 from cluster.protocol.requests.still_needed import StillNeeded
 
@@ -55,25 +56,11 @@ class ProofShown(Struct, frozen=True):
     same_text: list[str]
 
 
-class Payment(Struct, frozen=True, omit_defaults=True):
-    """A payment to one payee. `to` is an address, or `script:HEX` if the script has none.
-
-    `unverified_name` is what the requester calls the payee. It never comes from the owner's policy. `is_first` is
-    False if this device's own records show that it has paid the payee before.
-    """
-
-    to: str
-    amount_sats: int
-    unverified_name: str | None = None
-    is_first: bool | None = None
-
-
 class RequesterSays(Struct, frozen=True):
-    """A request's unverified note and origin (a device's name), and how many payees' names did not fit in it."""
+    """A request's unverified note and origin (a device's name)."""
 
     note: str
     origin: str
-    more_names: int
 
 
 class ApprovalEnds(Struct, frozen=True):
@@ -188,7 +175,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     channel_payment: InvoiceOrdered | None = None
     payment_progress: str | None = None  # of a channel payment: `sending`, `paid` or `failed`
     may_cancel: bool = False  # all devices have one owner, and this is no rescue
-    own_wallets: dict[str, str] | None = None  # by address, the channel wallets of this node that it pays
+    own_wallets: dict[str, str] | None = None  # by address, our wallets that it pays
     funds_channel: dict[str, int | str] | None = (
         None  # the `sats` and the `peer`, which this node has checked
     )

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.admin.pending import Payment
 from cluster.admin.requests import Request
+from cluster.protocol.payees.shown import Payment
 
 __all__ = ["ListRefusals", "Overruled", "OwnView", "Transfer"]
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.admin.pending import Payment
 from cluster.admin.status_replies import (
     EvidenceShown,
     FrozenEverywhere,
@@ -16,6 +15,7 @@ from cluster.admin.status_replies import (
     PolicyShown,
     WalletShown,
 )
+from cluster.protocol.payees.shown import Payment
 
 
 class BackupFile(Struct, frozen=True):

@@ -5,19 +5,21 @@ All of it is only displayed, and affects no decision.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from cluster.admin.app_views import payments_of
-from cluster.admin.pending import ApprovalEnds, Approvals, BalanceUsed, Payment, RequesterSays
+from cluster.admin.pending import ApprovalEnds, Approvals, BalanceUsed, RequesterSays
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.kinds import Decision, Verdict
+from cluster.protocol.messages.payee_facts import Recognition
 from cluster.protocol.messages.signing import Report
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.payees.recognising import paid_in
+from cluster.protocol.payees.shown import Payment, payee_or_script, payments_shown
 from cluster.protocol.requests.notes import read_note
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.subject import Subject
@@ -36,25 +38,36 @@ __all__ = [
     "approvals_at_approver",
     "approvals_at_node",
     "grounds_at_node",
-    "named_payments",
+    "payments_at_approver",
+    "payments_at_node",
     "payment_progress",
     "requester_says",
 ]
 
 
-def named_payments(subject: Subject, has_paid: Callable[[bytes], bool] | None = None) -> list[Payment]:
-    """Return each payment that leaves the wallet, with the name that the request's note gives its payee.
+def payments_at_node(node: Node, subject: Subject) -> list[Payment]:
+    """Return each payment that leaves the wallet, with what the node itself knows about its payee."""
+    return _payments(subject, node.signing.payees.recognise(subject))
 
-    `has_paid(payee)` says whether the device's own records show an earlier payment.
-    """
-    names = read_note(subject.note).names
+
+def payments_at_approver(view: RequestView) -> list[Payment]:
+    """Return each payment that leaves the wallet, with what two of the wallet's nodes have signed about its payee."""
+    from cluster.protocol.payees.agreeing import agreed_by_two  # imported late: a node loads this module too
+
+    subject = view.subject
+    reports = (view.payees.get(member.identity, ()) for member in subject.wallet.charter.members)
+    return _payments(subject, agreed_by_two(reports, len(paid_in(subject.spend, ()))))
+
+
+def _payments(subject: Subject, known: Sequence[Recognition]) -> list[Payment]:
+    spend, names = subject.spend, {claim.output: claim.name for claim in subject.names}
+    outputs = paid_in(spend, subject.names)
+    shown = dict(
+        zip((it.output for it in outputs), payments_shown(outputs, known, spend.network), strict=True)
+    )
     return [
-        replace(
-            payment,
-            unverified_name=names.get(output.index),
-            is_first=None if has_paid is None else not has_paid(output.payee),
-        )
-        for payment, output in zip(payments_of(subject.spend), subject.spend.outputs_to_others, strict=True)
+        shown.get(it.index) or Payment(payee_or_script(it.payee, spend.network), 0, names.get(it.index))
+        for it in spend.outputs_to_others
     ]
 
 
@@ -68,7 +81,7 @@ def payment_progress(codes: Collection[str], *, is_sending: bool = False) -> str
 def grounds_at_node(
     judge: Judge, ticket: Ticket, now: Now, foreseen: Judgement | None = None
 ) -> dict[str, object]:
-    """Return a request's `payments` with `is_first`, the balance, why the node asks, and what it waits for.
+    """Return the balance, why the node asks, and what it waits for.
 
     `foreseen` is the judgement that the owner's approval would meet.
     """
@@ -80,14 +93,10 @@ def grounds_at_node(
     if subject.proof is not None:
         return _waits(foreseen or ticket.judgement, judge.budget_time(now), now.wall_ms)
     facts = judge.facts(subject, NO_REPLIES, now)
-    book, asks = facts.book, ticket.judgement.decision is Decision.ASK or ticket.judgement.asks_owner
-    assert book is not None  # a judge always sets it
+    asks = ticket.judgement.decision is Decision.ASK or ticket.judgement.asks_owner
     chain = ticket.judgement.chain if profile.reads_balance else None
     return {
         "balance": chain and BalanceUsed(chain.balance_sats, chain.is_lower_bound, chain.from_oracles),
-        "payments": named_payments(
-            subject, lambda payee: payee in facts.paid_by_channel or book.paid_before(payee, subject.spend_id)
-        ),
         "asked_because": asked_because(profile, facts) if asks else [],
         **_waits(foreseen or ticket.judgement, judge.budget_time(now), now.wall_ms),
     }
@@ -105,12 +114,10 @@ def _waits(judgement: Judgement, policy_ms: int, wall_ms: int) -> dict[str, obje
 
 
 def requester_says(subject: Subject) -> RequesterSays:
-    """Return the parts of a request's note that `named_payments` does not."""
-    note = read_note(subject.note)
-    paid = {output.index for output in subject.spend.outputs_to_others}
-    # A free text such as `2026: taxes` reads as the name of an output, and must not vanish.
-    unplaced = [f"{index}: {name}" for index, name in note.names.items() if index not in paid]
-    return RequesterSays(" | ".join(filter(None, [note.text, *unplaced])), note.origin, note.more)
+    """Return the parts of a request's note, with any names that it gives to the wallet's own addresses."""
+    note, own = read_note(subject.note), {output.index for output in subject.spend.change_outputs}
+    names = [f"output {claim.output}: {claim.name}" for claim in subject.names if claim.output in own]
+    return RequesterSays(" | ".join(filter(None, [note.text, *names])), note.origin)
 
 
 def approvals_at_node(

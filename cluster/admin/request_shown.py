@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.admin.app_views import channel_payment_of, invoices_of, payments_of
+from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.one_owner import has_one_owner
 from cluster.admin.pending import RequestShown
@@ -13,24 +13,23 @@ from cluster.admin.proof_shown import proof_lines, proof_of, proof_warnings
 from cluster.admin.request_details import (
     approvals_at_node,
     grounds_at_node,
-    named_payments,
     payment_progress,
+    payments_at_node,
     requester_says,
 )
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.precedents import warning_kinds
-from cluster.protocol.wallets.channel_wallet import is_channel_member
 from cluster.signer.judge.judgement import NO_REPLIES, Gated, Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.requests.ticket import Ticket, TicketTrace
 from policy.judging.rescuing import is_rescue
 from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Unusual, describe
-from taproot import Spend
 
-__all__ = ["ended_request", "own_channel_wallets", "request_shown"]
+__all__ = ["ended_request", "request_shown"]
 
 _WITHIN_LIMITS = "this node asked earlier; by the present date, its policy allows this without approval"
 
@@ -75,6 +74,7 @@ def _with_payment(
     unusual = Unusual.of(subject.spend, replaced_here(judge, subject), _present(node, judge, ticket, now))
     gate = judge.channel_gates.get(ticket.wallet_id)
     gated = Gated() if gate is None else gate.check(subject)
+    payments = payments_at_node(node, subject)
     return replace(
         shown,
         lines=[
@@ -86,14 +86,14 @@ def _with_payment(
         sent_sats=subject.spend.sent_sats,
         fee_sats=subject.spend.fee_sats,
         change_sats=None if subject.is_channel_payment else subject.spend.change_sats,
-        payments=named_payments(subject),
+        payments=payments,
         invoices=invoices_of(subject.spend) or None,
         txid=subject.spend.txid_hex or None,
         channel_payment=channel_payment_of(subject.spend),
         payment_progress=payment_progress([ticket.closed]),
         may_cancel=_may_cancel(node, ticket),
         funds_channel=gated.funded and {"sats": gated.funded[0], "peer": gated.funded[1].hex()},
-        own_wallets=own_channel_wallets(node, subject.spend) or None,
+        own_wallets={it.to: it.name for it in payments if it.status is PayeeStatus.OURS} or None,
         **unusual.facts(),
     )
 
@@ -116,22 +116,6 @@ def _with_outlook(shown: RequestShown, node: Node, judge: Judge, ticket: Ticket,
     if any(entry.identity in judge.suspensions.keys for entry in awaited):  # only time helps, as `still` says
         return replace(shown, awaited_roles=None, awaited_ms=None)
     return replace(shown, awaited_nodes=list(dict.fromkeys(entry.name for entry in awaited)) or None)
-
-
-def own_channel_wallets(node: Node, spend: Spend) -> dict[str, str]:
-    """Return the paid addresses that this node derives from a channel wallet of its own, with that wallet's name.
-
-    A wallet with a suspended or removed member is left out, since a thief may want it paid.
-    """
-    present = {entry.identity for entry in node.roster.nodes}.difference(node.judge.suspensions.keys)
-    return {
-        payment.to: wallet.charter.name
-        for wallet in node.keygen.wallets.values()
-        if wallet.may_receive and is_channel_member(wallet.charter, node.me)
-        if all(member.identity in present for member in wallet.charter.members)
-        for payment, output in zip(payments_of(spend), spend.outputs_to_others, strict=True)
-        if wallet.public.find_own(output.script_pubkey)
-    }
 
 
 def _present(node: Node, judge: Judge, ticket: Ticket, now: Now | None) -> Present:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import KINDS, Kind
+from cluster.protocol.messages.signing import SMALL_VERDICT_BYTES
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import parse_request
 from cluster.protocol.wallets.routes import Route
@@ -15,7 +16,7 @@ BEHIND = frozenset({"foreign-input"})
 MISPLACED_ORDER = "payment-order-misplaced"
 """The code for a payment order that was sent for signing. Only the wallet's host takes one, by `PayInvoices`."""
 
-_ENTRY_BYTES = KINDS[Kind.VERDICT].cap + 1024  # a verdict, plus the overhead of a Nonces message
+_ENTRY_BYTES = SMALL_VERDICT_BYTES + 1024  # an approval, plus the overhead of a Nonces message
 _HEADER_BYTES = 1024
 
 COIN_BYTES = 80

@@ -120,8 +120,8 @@ def same_request(before: Iterable[ClientRequest], subject: Subject, wall_ms: int
     alike = [
         asked
         for asked in same_spend
-        if (asked.subject.psbt_id, asked.subject.note, asked.subject.intent)
-        == (psbt_id, subject.note, subject.intent)
+        if (asked.subject.psbt_id, asked.subject.note, asked.subject.names, asked.subject.intent)
+        == (psbt_id, subject.note, subject.names, subject.intent)
     ]
     same = committed or [asked for asked in alike if asked.subject.offers == subject.offers]
     signed = [asked for asked in (*alike, *committed) if asked.signed is not None]

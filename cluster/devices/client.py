@@ -55,6 +55,7 @@ from cluster.protocol.messages.kinds import (
     WalletShown,
 )
 from cluster.protocol.messages.offline import BundleReply
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.messages.swaps import SwapsRelay
@@ -123,9 +124,11 @@ class Client(InquiringDevice):
         life_ms: int = REQUEST_LIFE_MS,
         intent: SignedMessage | None = None,
         leaf: str = "",
+        names: tuple[ClaimedName, ...] = (),
     ) -> tuple[bytes, Step]:
         """Ask the cluster to sign a PSBT. Return the request id and the `Step` (I/O to do), or raise BadRequest."""
-        subject = read_once(wallet, Request(psbt, note, NO_ID, intent, leaf), self._message_signer.public)
+        body = Request(psbt, note, NO_ID, intent, leaf, names=names)
+        subject = read_once(wallet, body, self._message_signer.public)
         return self.ask_for(subject, now, entropy, life_ms=life_ms)
 
     def ask_for(

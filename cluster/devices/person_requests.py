@@ -9,6 +9,7 @@ from cluster.devices.client_views import ENDED, NodeView, receive_nodes
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
+from cluster.protocol.messages.payee_facts import Recognition
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.subject import Subject
 
@@ -27,6 +28,7 @@ class RequestView:
         faults: the error code from each coordinator that rejected the decision.
         ended_at: the coordinators that report that the request has ended.
         votes: has the replies of all approvers, which arrive just before `nodes`.
+        payees: what each node's last verdict that had room for it says about the payees.
     """
 
     subject: Subject
@@ -44,6 +46,7 @@ class RequestView:
     faults: dict[bytes, str] = field(default_factory=dict)
     ended_at: set[bytes] = field(default_factory=set)
     votes: Votes = field(default_factory=Votes)
+    payees: dict[bytes, tuple[Recognition, ...]] = field(default_factory=dict)
 
     @property
     def expires_at_ms(self) -> int:
@@ -121,6 +124,9 @@ class RequestView:
         else:
             self.ended_at.discard(sender)
         receive_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
+        for key, verdict in ((key, seen.verdict) for key, seen in self.nodes.items()):
+            if verdict is not None and verdict.spend_id == self.subject.spend_id and verdict.report.payees:
+                self.payees[key] = verdict.report.payees
         for node in status.nodes:
             if node.heard is not None:
                 mine = (node.node, cluster_id, self.subject.request_id, self.subject.spend_id, me)
@@ -136,7 +142,11 @@ def without_renewed(views: Iterable[RequestView]) -> list[RequestView]:
     for view in views:
         subject = view.subject
         is_renewable = view.state not in ENDED and subject.proof is None
-        key = (subject.psbt, subject.client, subject.note) if is_renewable else subject.request_id
+        key = (
+            (subject.psbt, subject.client, subject.note, subject.names)
+            if is_renewable
+            else subject.request_id
+        )
         if key not in latest or view.expires_at_ms > latest[key].expires_at_ms:
             latest[key] = view
     return list(latest.values())

@@ -219,6 +219,8 @@ class Facts(Struct, frozen=True, dict=True):
     """True only while finding the freezes and notices that the signer of an offer's invoice causes."""
     wallet_has: WalletHas = no_wallet_known
     """Says which scripts belong to the wallets that a policy names as `wallet:NAME`."""
+    removed: frozenset[bytes] = frozenset()
+    """Those of this spend's payees that were removed, and are not listed again."""
     debts: Debts | None = None
     is_loan: bool = False
     """Set by `judge` for a loop out that `channels.loop_out` decides in place of tiers and budgets."""

@@ -18,6 +18,7 @@ from policy.judging.deciding import Decided
 from policy.judging.facts import ChainFacts, Facts, WalletFacts
 from policy.judging.layer import Layer, error_reason, judge_layer
 from policy.judging.refunding import with_refund
+from policy.judging.removed import asked_for_removed
 from policy.judging.rescuing import with_rescue
 from policy.judging.role_waits import next_to_end
 from policy.profile.profile import Profile
@@ -93,6 +94,8 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
 
         decided += held_to_grants(profile, facts)
     decided += _owner_in_freeze(facts)
+    if facts.removed:
+        decided += asked_for_removed([profile, *_bases(profile)], layers, facts)
     conditions, unsatisfiable = _conditions(decided, profile, facts)
     reasons = [*(reason for layer in layers for reason in layer.reasons), *unsatisfiable]
     reasons += [reason for result in decided for reason in result.reasons]

@@ -31,6 +31,7 @@ class Layer(Struct, frozen=True):
     """How one policy file judged a spend, before merging with its parent profile. `decided` has the tiers' results.
 
     `asked` is True if the file's allowances leave the spend out, and None if it has no allowance.
+    `asks_somebody` is True if its tier demands an approval that no grant has replaced.
     """
 
     reasons: tuple[Reason, ...]
@@ -38,6 +39,7 @@ class Layer(Struct, frozen=True):
     notices: tuple[str, ...] = ()
     freezes: bool = False
     asked: bool | None = None
+    asks_somebody: bool = False
 
 
 def error_reason(tag: str, error: Exception, line: int = 0) -> Reason:
@@ -66,6 +68,14 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
         # An undecidable rule refuses the spend, but is not enough to freeze the wallet.
         any(result.freezes for result in decided) or any(rule.freeze and hit.surely for rule, hit in denied),
         asked if has_allowance(profile) else None,
+        fitting is not None and any(_asks_somebody(fitting, result) for result in decided),
+    )
+
+
+def _asks_somebody(tier: Tier, decided: Decided) -> bool:
+    ask = tier.then.ask
+    return ask is not None and (
+        not decided.grant or tier.then.grant or bool(ask.people.groups or ask.distinct)
     )
 
 
@@ -157,16 +167,21 @@ def matching_tiers(profile: Profile, facts: Facts) -> Tiers:
         return Tiers(None, (Reason(tags.NO_TIER, profile.tiers_line, text, Outcome.REFUSE),))
     undecided: list[Tier] = []
     for tier in profile.tiers:
-        fits = _all(said_of(clause, profile, facts) for clause in tier.clauses)
-        if fits is False:
-            continue
-        exempt = _all(said_of(clause, profile, facts) for clause in tier.unless) if tier.unless else False
-        if fits is True and exempt is False:
+        if fits := tier_fits(tier, profile, facts):
             return Tiers(tier, (), tuple(undecided))
-        if exempt is not True:
+        if fits is None:
             undecided.append(tier)
     missed = (reason for tier in profile.tiers for reason in why_not(tier, profile, facts))
     return Tiers(None, tuple(missed), tuple(undecided))
+
+
+def tier_fits(tier: Tier, profile: Profile, facts: Facts) -> bool | None:
+    """Return whether a tier matches a spend, or None if that cannot be decided."""
+    fits = _all(said_of(clause, profile, facts) for clause in tier.clauses)
+    if fits is False:
+        return False
+    exempt = _all(said_of(clause, profile, facts) for clause in tier.unless) if tier.unless else False
+    return False if exempt else (fits is True and exempt is False) or None
 
 
 def why_not(tier: Tier, profile: Profile, facts: Facts) -> list[Reason]:

@@ -117,9 +117,9 @@ def addresses() -> Answers:
 def forms() -> Answers:
     """The modules that the acts for paying import late."""
     from cluster.admin.payment_links import payment_link
-    from cluster.admin.pending import Payment
     from cluster.admin.refusals import Overruled, Transfer
     from cluster.features.phone.device.stored_alarms import AlarmsRecord, msgpack
+    from cluster.protocol.payees.shown import Payment
     from policy.explaining.asking import asked_because
 
     yield "a link to pay", payment_link("bcrt1q", "٥٠٠\u202f000 sat", "café & co")

@@ -22,7 +22,7 @@ from assent._client.payments.driving import driver
 from assent.cli.call import Call, PassphraseSource
 from assent.cli.money.paying import paying
 from assent.cli.output import Output
-from cluster.admin.request_details import named_payments, requester_says
+from cluster.admin.request_details import requester_says
 from cluster.errors import Misbehaviour, Refused, Waiting
 from cluster.features.channels.protocol.orders import Refused as HostRefusal
 from cluster.features.channels.protocol.requests import CancelChannel, CloseChannel, FundChannel, OpenChannel
@@ -108,7 +108,6 @@ def test_approvers_are_told_that_the_payment_funds_a_channel(host, monkeypatch):
     host.open()
     subject = subjects[-1]
     assert requester_says(subject).note == f"funds a channel with {host.peer.hex()}"
-    assert [payment.unverified_name for payment in named_payments(subject)] == ["channel"]
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])

@@ -10,9 +10,9 @@ from worlds.phone_app import PhoneApp
 
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.overruled import alarms_of
-from cluster.admin.pending import Payment
 from cluster.admin.refusals import ListRefusals, OwnView, Transfer
 from cluster.coordinator.awaited import awaited
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.requests.wallet_payloads import (
     ConfirmDraft,
     DraftBump,

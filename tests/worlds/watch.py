@@ -53,6 +53,14 @@ class WatchedJudge:
     def facts(self, subject, words, now):
         return self.inner.facts(subject, words, now)
 
+    @property
+    def removed_payees(self):
+        return self.inner.removed_payees
+
+    @removed_payees.setter
+    def removed_payees(self, lookup):
+        self.inner.removed_payees = lookup
+
     def with_channels(self, result, subject):
         return self.inner.with_channels(result, subject)
 

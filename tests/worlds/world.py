@@ -33,6 +33,7 @@ from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
@@ -147,6 +148,9 @@ class ScriptedJudge:
     chain_report: object = None
     paid: PaidByChannel | None = None
     restored: RestoredHolds = field(default_factory=RestoredHolds)
+
+    def removed_payees(self, subject: Subject) -> frozenset[bytes]:
+        return frozenset()
 
     def use_proofs(self, rules: object) -> None:
         pass
@@ -625,10 +629,21 @@ class World:
         life_ms: int = REQUEST_LIFE_MS,
         intent: SignedMessage | None = None,
         leaf: str = "",
+        names: Mapping[int, str] | None = None,
+        have_moved: bool = False,
     ) -> SigningView:
-        """Make the client request signatures for a PSBT."""
+        """Make the client request signatures for a PSBT. `names` has its payees' names, by output."""
+        claims = tuple(ClaimedName(*item, have_moved) for item in sorted((names or {}).items()) if item[1])
         request_id, step = self.client.request(
-            wallet, psbt, note_text, self.now, self.entropy(), life_ms=life_ms, intent=intent, leaf=leaf
+            wallet,
+            psbt,
+            note_text,
+            self.now,
+            self.entropy(),
+            life_ms=life_ms,
+            intent=intent,
+            leaf=leaf,
+            names=claims,
         )
         self.perform("client", step)
         return self.client.signing[request_id]

@@ -7,10 +7,12 @@ not match.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.requests.subject import Subject, request_number
 from cluster.signer.node.requests.ticket import Ticket
 from taproot import Spend
@@ -27,7 +29,7 @@ __all__ = [
 ]
 
 MAX_ADDRESS_CHECKS = 5
-"""In a batch, only the addresses of this many of the largest payments are checked."""
+"""In a batch, the addresses of this many of the largest payments are checked, and as many that are new or changed."""
 
 _MIN_SUFFIX = 6
 
@@ -54,16 +56,18 @@ class AddressCheck:
     """A check that makes an air-gapped signer's owner type the end of a payee's address before signing.
 
     If there are several payees, `sats` is this payee's amount, shown to say which address to type. Otherwise it
-    is None.
+    is None. An address that imitates another must be typed `is_whole`.
     """
 
     address: str
     sats: int | None
+    is_whole: bool = False
 
     def accepts(self, typed: str) -> bool:
         """Return True if `typed` is at least the last six characters of the address, ignoring case and spaces."""
         suffix = "".join(typed.split()).lower()
-        return len(suffix) >= _MIN_SUFFIX and self.address.lower().endswith(suffix)
+        least = len(self.address) if self.is_whole else _MIN_SUFFIX
+        return len(suffix) >= least and self.address.lower().endswith(suffix)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,11 +93,13 @@ class TextCheck:
 Check = AmountCheck | AddressCheck | NumberCheck | TextCheck
 
 
-def checks_for(ticket: Ticket) -> list[Check]:
+def checks_for(ticket: Ticket, payments: Sequence[Payment]) -> list[Check]:
     """Return the checks that the owner must pass to approve a request, in order."""
     number, subject = required_number(ticket), ticket.subject
     checks = (
-        _payment_checks(subject.spend) if subject.proof is None else _proof_checks(subject, subject.proof)
+        _payment_checks(subject.spend, payments)
+        if subject.proof is None
+        else _proof_checks(subject, subject.proof)
     )
     return [*checks, *([NumberCheck(number)] if number else [])]
 
@@ -112,14 +118,16 @@ def _proof_checks(subject: Subject, claim: Claim) -> list[Check]:
     return [TextCheck(), AddressCheck(subject.wallet.public.address(claim.paths[0]), None)]
 
 
-def _payment_checks(spend: Spend) -> list[Check]:
-    outputs = [output for output in spend.outputs_to_others if output.amount_sats]
-    if not outputs:
+def _payment_checks(spend: Spend, payments: Sequence[Payment]) -> list[Check]:
+    paid = [pair for pair in zip(spend.outputs_to_others, payments, strict=True) if pair[0].amount_sats]
+    if not paid:
         return [AmountCheck(spend.fee_sats, 0)]
-    checks: list[Check] = [AmountCheck(spend.sent_sats, len(outputs))]
-    for output in sorted(outputs, key=lambda output: -output.amount_sats)[:MAX_ADDRESS_CHECKS]:
-        address = output.address or output.script_pubkey.hex()
-        checks.append(AddressCheck(address, output.amount_sats if len(outputs) > 1 else None))
+    largest = sorted(paid, key=lambda pair: -pair[0].amount_sats)
+    changed = sorted((pair for pair in largest if pair[1].attention), key=lambda pair: -pair[1].attention)
+    checks: list[Check] = [AmountCheck(spend.sent_sats, len(paid))]
+    for output, payment in dict.fromkeys([*changed[:MAX_ADDRESS_CHECKS], *largest[:MAX_ADDRESS_CHECKS]]):
+        address, sats = output.address or output.script_pubkey.hex(), output.amount_sats
+        checks.append(AddressCheck(address, sats if len(paid) > 1 else None, payment.resembles is not None))
     return checks
 
 

@@ -79,7 +79,7 @@ class Reply(Struct, frozen=True):
 
 
 class Payee(Struct, frozen=True):
-    """An output to others. `name` and `lists` are from this node's policy, and `unverified_name` from the note.
+    """An output to others. `name` and `lists` are from this node's policy, and `unverified_name` from the request.
 
     `own_wallet` names another wallet of this node that has the address.
     """

@@ -23,6 +23,7 @@ from assent._device.node_log.trail import Overlap, Trail
 from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Request
+from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.channels import ChannelVerdictRecord
 from cluster.protocol.records.journal import (
@@ -136,7 +137,7 @@ class Requests:
         request, header = message.body, message.header
         if not isinstance(request, Request):
             raise ValueError("it holds no request")
-        spend = self._spend_in(request, wallet_id)
+        spend, (note, names) = self._spend_in(request, wallet_id), _note_and_names(request, entry.request)
         trail = Trail(
             number=number,
             request_id=header.request_id,
@@ -145,7 +146,8 @@ class Requests:
             requested_ms=entry.at_ms,
             expires_ms=min(header.expires_at_ms, entry.at_ms + MAX_REQUEST_LIFE_MS),
             psbt_id=self._psbt_id(request, wallet_id),
-            note=request.note,
+            note=note,
+            names=names,
             spend=spend,
             is_verified=spend is not None and (self._state.keys[wallet_id] is not None or not spend.inputs),
             overlap=Overlap() if spend is None else self._overlaps.of(header.request_id, spend),
@@ -287,3 +289,11 @@ class Requests:
             txid = b"" if trail.spend is None else trail.spend.txid[::-1]
             return any(key.hex().startswith(digits) for key in (trail.request_id, txid, trail.spend_id))
         return self._selection.has_time(trail.at_ms)
+
+
+def _note_and_names(request: Request, signed: SignedMessage) -> tuple[str, dict[int, str]]:
+    from assent_migrations.note_names import split_names, was_stored_before_names
+
+    if was_stored_before_names(signed):
+        return split_names(request.note)
+    return request.note, {claim.output: claim.name for claim in request.names}

@@ -44,6 +44,7 @@ class Trail(Struct, omit_defaults=True):
     expires_ms: int
     psbt_id: bytes
     note: str
+    names: dict[int, str]
     spend: Spend | None
     is_verified: bool
     overlap: Overlap

@@ -94,7 +94,8 @@ def answer(call: Call, reply: Reply) -> None:
             case RequestView() as view if claim is not None and reply.approves:
                 _approve_proof(call, connection, view, claim.text, reply)
             case RequestView() as view:
-                call.output.talk(request_text(OpenRequest.of(connection, view), connection.person.roster))
+                request = OpenRequest.of(connection, view)
+                call.output.talk(request_text(call.output, request, connection.person.roster))
                 reply.confirm(call, found, "Approve this request?")
                 answer_request(call, connection, view, approve=reply.approves)
             case ChangeView() as change:
@@ -122,7 +123,7 @@ def _approve_proof(
     """Show a proof, and approve it. The approver may include the others that have its text."""
     output, roster = call.output, connection.person.roster
     parts = {it.view.subject.request_id.hex(): it for it in waiting_parts(connection, view, output.report)}
-    output.talk(request_text(OpenRequest.of(connection, view), roster))
+    output.talk(request_text(output, OpenRequest.of(connection, view), roster))
     others = {part_id: part.proof for part_id, part in parts.items() if part.proof}
     for part_id in confirm_proof(call, reply, text, others):
         send_reply(connection, parts[part_id].view, output.report, approve=True)
@@ -148,7 +149,7 @@ def explain(call: Call, typed_id: str) -> None:
             raise UsageError("this id is not a payment's; `assent pending` shows it", code="unknown-id")
         roster = connection.person.roster
         request, verdicts = OpenRequest.of(connection, view), Verdicts(roster)
-    rows = [request_text(request, roster), *(f"  {verdict}" for verdict in verdicts.news(view))]
+    rows = [request_text(call.output, request, roster), *(f"  {verdict}" for verdict in verdicts.news(view))]
     facts = {**request_facts(request, roster), "verdicts": verdicts.facts()}
     call.output.give(facts, call.output.amounts("\n".join(rows)))
 
@@ -179,7 +180,9 @@ def _text(call: Call, entry: Listed, roster: Roster, gatherer: str) -> str:
     if not isinstance(entry, OpenRequest):
         return entry_text(call.output, entry)
     how = to_answer(entry.view.subject.request_id.hex(), entry.view.expires_at_ms)
-    return f"{call.output.amounts(request_text(entry, roster))}\n{how}{', with the same --rescue' if gatherer else ''}"
+    return (
+        f"{request_text(call.output, entry, roster)}\n{how}{', with the same --rescue' if gatherer else ''}"
+    )
 
 
 def _other_text(call: Call, entry: Listed) -> str:

@@ -89,7 +89,8 @@ def _approve(call: Call, node: Node, found: Found[Matter], reply: Reply) -> None
     from cluster.process.lending import stored_token
 
     matter, number, interactive = found.entry, reply.number, call.passphrase.asks
-    for text, level in matter_rows(matter, people_in(members_if_known(node.datadir))):
+    people = people_in(members_if_known(node.datadir))
+    for text, level in matter_rows(matter, people, lists_all=call.output.verbose):
         call.output.talk(text, level)
     is_wallet = isinstance(matter, WalletProposed)
     reply.confirm(

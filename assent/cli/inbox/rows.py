@@ -97,19 +97,24 @@ def entry_text(output: Output, matter: Matter, people: Collection[str] = ()) -> 
     """Return an entry of a list, with how to answer it."""
     if isinstance(matter, PayeeProposed):
         return payee_entry(matter)
-    rows = [output.styled(output.amounts(text), level) for text, level in matter_rows(matter, people)]
+    rows = [
+        output.styled(output.amounts(text), level)
+        for text, level in matter_rows(matter, people, lists_all=output.verbose)
+    ]
     if isinstance(matter, RequestShown | WalletProposed):
         rows.append(to_answer(matter.id, matter.expires_at_ms))
     return "\n".join(rows)
 
 
-def matter_rows(matter: Matter, people: Collection[str]) -> list[tuple[str, Level]]:
+def matter_rows(
+    matter: Matter, people: Collection[str], *, lists_all: bool = False
+) -> list[tuple[str, Level]]:
     """Return the lines that describe a request, wallet, payee or policy change, each with its colour level."""
     if isinstance(matter, ChangeShown):
         return [(change_shown(matter), Level.INFO)]
     rows = [(f"{matter.kind} {matter.id}", Level.INFO)]
     if isinstance(matter, RequestShown):
-        return rows + request_rows(matter, people)
+        return rows + request_rows(matter, people, lists_all=lists_all)
     rows += [(f"  {one_line(line)}", Level.INFO) for line in matter.lines]
     if isinstance(matter, WalletProposed) and matter.words:
         rows.append((words_table(matter.words), Level.INFO))

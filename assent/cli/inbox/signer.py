@@ -20,7 +20,7 @@ from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.signing import check_not_refused, give_answer
 from assent.cli.offline.transfer import Giving, Taking, take
 from assent.cli.output import Output
-from assent.cli.request_rows import origin_row, spend_rows_of
+from assent.cli.request_rows import origin_row, spend_rows_of, with_levels
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.pending import RequestShown, WalletProposed
@@ -60,9 +60,8 @@ def _bundled_text(output: Output, matter: RequestShown | WalletProposed, bundle:
     """Return an entry that needs its bundle. A payment has no status, since the others' answers are in there."""
     if isinstance(matter, RequestShown):
         rows = [f"request {matter.id}", *([] if matter.proof else [origin_row(matter)])]
-        for row in spend_rows_of(matter):
-            level = Level.WARNING if row.strip() in (matter.warnings or ()) else Level.INFO
-            rows.append(output.styled(output.amounts(row), level))
+        lines = with_levels(spend_rows_of(matter, lists_all=output.verbose), matter.warnings or ())
+        rows += (output.styled(output.amounts(row), level) for row, level in lines)
         rows.append(f"  match words: {matter.match_words}")
     else:
         rows = [text for text, _ in matter_rows(matter, ())]

@@ -21,7 +21,7 @@ from assent._device.airgap.signer import AirGappedSigner
 from assent.cli.offline.member_screen import show_change
 from assent.cli.output import Output, words_table
 from assent.cli.prompts import confirmed_by_user
-from assent.cli.request_rows import spend_rows
+from assent.cli.request_rows import spend_rows, with_levels
 from assent.cli.terminal import with_btc
 from assent.events import Level
 from cluster.admin.end_words import end_date
@@ -29,7 +29,7 @@ from cluster.admin.node_facts import replaced_here
 from cluster.admin.policies import find_changes
 from cluster.admin.precedent_lines import precedents_at_node
 from cluster.admin.proof_shown import proof_lines, proof_of
-from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
+from cluster.admin.request_details import approvals_at_node, payments_at_node, requester_says
 from cluster.errors import Refused, one_line
 from cluster.features.airgap.protocol.refusals import others_can_sign
 from cluster.protocol.machine.step import ApprovalPrompt, Now
@@ -96,8 +96,10 @@ class OwnerPrompts:
         )
         proof = proof_of(subject)
         lines = proof_lines(proof) if proof else describe(subject.spend, replaced_here(judge, subject))
-        for row in spend_rows(lines, named_payments(subject), requester_says(subject)):
-            self.tell(row)
+        payments = payments_at_node(self.signer.premises.node, subject)
+        rows = spend_rows(lines, payments, requester_says(subject), lists_all=self.output.verbose)
+        for row, level in with_levels(rows, ()):
+            self.tell(row, level)
         for warning in precedents_at_node(self.signer.premises.node, ticket, ticket.made_at_ms):
             self.tell(f"  {warning}", Level.WARNING)
         self.tell("\n".join(self._answer_rows(ticket, others)))
@@ -130,7 +132,8 @@ class OwnerPrompts:
                 f"{_SOURCES[what]} `no` rejects, and `later` postpones; "
                 f"the request expires {end_date(ticket.expires_at_ms)}."
             )
-        approves = not self.rejects and all(self._passes(check, what) for check in checks_for(ticket))
+        checks = checks_for(ticket, payments_at_node(self.signer.premises.node, ticket.subject))
+        approves = not self.rejects and all(self._passes(check, what) for check in checks)
         if not approves:
             node = self.signer.premises.node
             if others_can_sign(ticket.subject, ticket.votes, node.roster, node.me):
@@ -247,7 +250,7 @@ def _question(check: Check) -> str:
             return f"The sum of all {check.payments} payments"
         case AddressCheck():
             which = "" if check.sats is None else f" that receives {sats(check.sats)}"
-            return f"The last six characters of the address{which}"
+            return f"The {'whole' if check.is_whole else 'last six characters of the'} address{which}"
         case TextCheck():
             return "Is this exactly the text that you want signed? Type yes"
         case _:

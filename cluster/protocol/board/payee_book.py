@@ -118,6 +118,12 @@ class PayeeBook:
         wanted = name_key(name)
         return (it for it in self.of_kind(Action.ADD) if name and name_key(it.name) == wanted)
 
+    @property
+    def has_removals(self) -> bool:
+        """True if any payee was ever removed."""
+        self.refresh()
+        return bool(self._removals)
+
     def removals_of(self, scripts: Collection[bytes], addresses: Collection[str] = ()) -> list[Dossier]:
         """Return the removals of any of these scripts, the latest last. No flood hides one that has the `addresses`."""
         self.refresh()

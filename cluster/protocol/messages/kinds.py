@@ -94,6 +94,7 @@ from cluster.protocol.messages.policies import (
 )
 from cluster.protocol.messages.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.signing import (
+    LARGE_VERDICT_BYTES,
     MAX_CODES,
     MAX_FINAL_BYTES,
     MAX_INPUTS,
@@ -372,7 +373,9 @@ KINDS: dict[Kind, KindRule] = {
     Kind.ACTIVITY: _rule(Activity, _LARGE, "coordinator", "nothing", "as the inner messages"),
     Kind.PROPOSE: _rule(Propose, 608 * 1024, "coordinator", "the request", "the stored verdict"),
     Kind.EARLIER_REQUEST: _rule(EarlierRequest, 608 * 1024, "node coordinator", "its spend", "is ignored"),
-    Kind.VERDICT: _rule(Verdict, 5 * 1024, "node", "the request and the verdict", "replaces the older one"),
+    Kind.VERDICT: _rule(
+        Verdict, LARGE_VERDICT_BYTES, "node", "the request and the verdict", "replaces the older one"
+    ),
     Kind.NONCE_REQUEST: _rule(
         NonceRequest, _SMALL, "coordinator", "nothing", "the same live nonces, or Gone"
     ),

@@ -12,6 +12,9 @@ from cluster.protocol.messages.types import Count
 MAX_CLAIM_CHARS = 255
 MAX_OUTPUTS_NAMED = 3_200
 
+NAME_LISTED = "payee-name-listed"
+"""The code with which a node refuses a listed payee's name on another address."""
+
 _Text = Annotated[str, Meta(max_length=MAX_CLAIM_CHARS)]
 _Payee = Annotated[bytes, Meta(max_length=520)]
 

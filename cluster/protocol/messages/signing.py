@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.payee_facts import ClaimedNames, Recognitions
 from cluster.protocol.messages.tags import Tags
 from cluster.protocol.messages.types import (
     MAX_NODES,
@@ -35,7 +36,7 @@ MAX_FINAL_BYTES = MAX_PSBT_BYTES + 250 * 1024
 
 
 class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's request to sign the inputs of a PSBT. `note` is unverified text from the client.
+    """A client's request to sign the inputs of a PSBT. `note` and `names` are unverified text from the client.
 
     Some policies require `intent`, a device's signed statement of payees and amounts. `leaf` names the recovery
     script to spend with, or is "" for the main spending path. `tags` name its token and its payments.
@@ -47,6 +48,7 @@ class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     intent: SignedMessage | None = None
     leaf: Annotated[str, Meta(max_length=31)] = ""
     tags: Tags | None = None
+    names: ClaimedNames = ()
 
 
 class Propose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -145,7 +147,7 @@ class Remaining(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class Report(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a verdict tells screens. No signer acts on it, and it reveals no limit or list.
+    """What a verdict tells screens. No signer acts on it. It reveals no limit, and of the lists only what it pays.
 
     Attributes:
         tallies: the approvals of the tiers that lack some.
@@ -159,6 +161,7 @@ class Report(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         suspended: the start of the identity key of each suspended node or approver.
         used_up: the fields of a `UsedUp`, with the times in seconds.
         remaining: the demands that will remain once the owner approves, unless all will.
+        payees: what the node knows about each output that pays somebody, as far as that fits into the verdict.
     """
 
     tallies: Annotated[tuple[RoleCount, ...], Meta(max_length=MAX_TOLD_PEOPLE)] = ()
@@ -174,6 +177,7 @@ class Report(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     suspended: Annotated[tuple[Bytes4, ...], Meta(max_length=MAX_TOLD_SUSPENDED)] = ()
     used_up: tuple[bool, Seconds, Seconds] | None = None
     remaining: Remaining | None = None
+    payees: Recognitions = ()
 
     @property
     def asks_people(self) -> bool:
@@ -187,6 +191,19 @@ class Report(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 NO_REPORT = Report()
+
+
+SMALL_VERDICT_BYTES, LARGE_VERDICT_BYTES = 5 * 1024, 48 * 1024
+
+
+def verdict_limit(decision: Decision, members: int) -> int:
+    """Return the size limit of a verdict. One that waits has room for a batch's payees, which all members' share.
+
+    An approval or a refusal stays small, since it is stored and passed on.
+    """
+    if decision in (Decision.APPROVE, Decision.REFUSE):
+        return SMALL_VERDICT_BYTES
+    return max(SMALL_VERDICT_BYTES, min(LARGE_VERDICT_BYTES, 5 * LARGE_VERDICT_BYTES // members))
 
 
 class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Heartbeat, Kind, SignedMessage, Verdict
+from cluster.protocol.messages.signing import SMALL_VERDICT_BYTES
 
 KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 """The kinds of message that contain their sender's log head."""
@@ -67,6 +68,8 @@ def read_statement(signed: SignedMessage, cluster_id: bytes) -> Statement:
     message = open_inner(signed, *KINDS_OF_STATEMENTS)
     if message.header.cluster_id != cluster_id:
         raise BadMessage("letter-cluster", "the message belongs to another cluster")
+    if isinstance(message.body, Verdict) and len(signed.letter) > SMALL_VERDICT_BYTES:
+        raise BadMessage("letter-oversize", "the verdict is too large to be stored as a log head")
     statement = statement_of(message)
     assert statement is not None  # both kinds contain a statement
     return statement

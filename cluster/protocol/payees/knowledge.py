@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple, Protocol
 
-from cluster.protocol.payees.likeness import address_looks, name_looks
+from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, payee_text
 
@@ -18,7 +18,7 @@ class Lookup(Protocol):
     """Finds payees by how their names or addresses look. A payee is a script, or a Lightning node or offer."""
 
     def named(self, looks: str) -> Iterable[tuple[bytes, str]]:
-        """Yield each payee and name with these `name_looks`, the most recent first."""
+        """Yield each payee and name with these `name_looks`. A `History` yields those of its last such payment."""
 
     def alike(self, looks: Sequence[str]) -> Iterable[tuple[bytes, str]]:
         """Yield each payee whose address has one of these `address_looks`, with its name or ""."""
@@ -32,11 +32,10 @@ class Directory(Lookup, Protocol):
 
 
 class EarlierPayment(NamedTuple):
-    """What one transaction paid a payee, and under which claimed name. The payee has been paid `times` in all."""
+    """What one transaction paid a payee. The payee has been paid `times` in all."""
 
     at_s: int
     sats: int
-    name: str
     times: int
 
 

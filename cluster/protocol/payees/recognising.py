@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.messages.payee_facts import (
     MAX_CLAIM_CHARS,
     ClaimedName,
@@ -17,16 +18,16 @@ from cluster.protocol.messages.payee_facts import (
     Recognition,
 )
 from cluster.protocol.payees.knowledge import Directory, EarlierPayment, Knowledge, Lookup
-from cluster.protocol.payees.likeness import address_looks, name_looks
 from policy.profile.values import carries_only_data
 from taproot import Spend, payee_text
 
 __all__ = ["Paid", "listed_namesake", "paid_in", "who_is_paid"]
 
 RECENT_PAYMENTS = 3
-"""How many of the last payments to a payee its amount and its name are compared with."""
+"""How many of the last payments to a payee its amount is compared with."""
 
-_MAX_CANDIDATES = 8
+_MAX_BEARERS = 8_192
+"""A listed descriptor gives its name to each of its addresses."""
 
 
 class Paid(NamedTuple):
@@ -59,7 +60,7 @@ def who_is_paid(outputs: Sequence[Paid], knowledge: Knowledge) -> list[Recogniti
 
 def listed_namesake(paid: Paid, listed: Directory) -> OtherPayee | None:
     """Return the listed payee whose name an output claims for another address."""
-    return _namesake_in(listed, PayeeStatus.LISTED, paid) if paid.claim else None
+    return _other_than(paid.payee, _bearers(paid, listed), PayeeStatus.LISTED) if paid.claim else None
 
 
 def _recognise(paid: Paid, total_sats: int, knowledge: Knowledge) -> Recognition:
@@ -67,14 +68,12 @@ def _recognise(paid: Paid, total_sats: int, knowledge: Knowledge) -> Recognition
     last = next(payments, None)
     status, name = _status(paid.payee, knowledge, was_paid=last is not None)
     known = Recognition(status, name=name[:MAX_CLAIM_CHARS])
-    recent: list[EarlierPayment] = []
     if last is not None:
-        is_as_before = _is_near(total_sats, [last]) and paid.claim in ("", last.name)
-        recent = [last] if is_as_before else [last, *islice(payments, RECENT_PAYMENTS - 1)]
         known = replace(known, times=last.times, last_s=last.at_s)
-        if status is not PayeeStatus.OURS and not _is_near(total_sats, recent):
+        is_usual = status is PayeeStatus.OURS or _is_near(total_sats, [last])
+        if not is_usual and not _is_near(total_sats, [last, *islice(payments, RECENT_PAYMENTS - 1)]):
             known = replace(known, is_unusual=True, last_sats=last.sats)
-    if paid.claim and (namesake := _namesake(paid, known, recent, knowledge)):
+    if paid.claim and (namesake := _namesake(paid, known, knowledge)):
         known = replace(known, namesake=namesake)
     if status is PayeeStatus.NEW and (resembled := next(_resembled(paid.payee, knowledge), None)):
         known = replace(known, status=PayeeStatus.LOOK_ALIKE, resembles=resembled)
@@ -100,32 +99,35 @@ def _is_near(sats: int, recent: Sequence[EarlierPayment]) -> bool:
     return min(amounts) <= 2 * sats <= 3 * max(amounts)
 
 
-def _namesake(
-    paid: Paid, known: Recognition, recent: Sequence[EarlierPayment], knowledge: Knowledge
-) -> OtherPayee | None:
-    if listed := listed_namesake(paid, knowledge.listed):
-        return listed
+def _namesake(paid: Paid, known: Recognition, knowledge: Knowledge) -> OtherPayee | None:
+    """Return the other payee that has the claimed name. The first source that knows the name decides."""
     looks = name_looks(paid.claim)
-    if looks == name_looks(known.name):
+    if bearers := _bearers(paid, knowledge.listed):
+        return _other_than(paid.payee, bearers, PayeeStatus.LISTED)
+    if known.status is PayeeStatus.OURS and looks == name_looks(known.name):
         return None
-    for wallet in knowledge.wallets:
-        if looks == name_looks(wallet.charter.name):
-            return OtherPayee(PayeeStatus.OURS, b"", wallet.charter.name)
-    if contact := _namesake_in(knowledge.contacts, PayeeStatus.CONTACT, paid):
-        return contact
-    if any(looks == name_looks(payment.name) for payment in recent):  # two people can have one name
-        return None
-    for payee, name in islice(knowledge.history.named(looks), 1):
-        return None if payee == paid.payee else OtherPayee(PayeeStatus.PAID, payee, name[:MAX_CLAIM_CHARS])
-    return None
+    if wallets := [
+        (b"", it.charter.name) for it in knowledge.wallets if looks == name_looks(it.charter.name)
+    ]:
+        return _other_than(paid.payee, wallets, PayeeStatus.OURS)
+    if bearers := _bearers(paid, knowledge.contacts):
+        return _other_than(paid.payee, bearers, PayeeStatus.CONTACT)
+    return _other_than(paid.payee, list(knowledge.history.named(looks)), PayeeStatus.PAID)
 
 
-def _namesake_in(directory: Directory, status: PayeeStatus, paid: Paid) -> OtherPayee | None:
-    looks = name_looks(paid.claim)
-    if looks == name_looks(directory.name_of(paid.payee) or ""):
+def _bearers(paid: Paid, directory: Directory) -> list[tuple[bytes, str]]:
+    looks, own_name = name_looks(paid.claim), directory.name_of(paid.payee) or ""
+    if looks == name_looks(own_name):
+        return [(paid.payee, own_name)]
+    return list(islice(directory.named(looks), _MAX_BEARERS))
+
+
+def _other_than(payee: bytes, bearers: Sequence[tuple[bytes, str]], status: PayeeStatus) -> OtherPayee | None:
+    """Return the first of those who have a name, unless the payee is among them. Two people can have one name."""
+    if not bearers or any(bearer == payee for bearer, _ in bearers):
         return None
-    others = (OtherPayee(status, payee, name[:MAX_CLAIM_CHARS]) for payee, name in directory.named(looks))
-    return next(others, None)
+    bearer, name = bearers[0]
+    return OtherPayee(status, bearer, name[:MAX_CLAIM_CHARS])
 
 
 def _resembled(payee: bytes, knowledge: Knowledge) -> Iterator[OtherPayee]:
@@ -136,6 +138,6 @@ def _resembled(payee: bytes, knowledge: Knowledge) -> Iterator[OtherPayee]:
         PayeeStatus.PAID: knowledge.history,
     }
     for status, source in sources.items() if looks else ():
-        for other, name in islice(source.alike(looks), _MAX_CANDIDATES):
+        for other, name in source.alike(looks):
             if other != payee:
                 yield OtherPayee(status, other, name[:MAX_CLAIM_CHARS])

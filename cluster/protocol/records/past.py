@@ -6,8 +6,10 @@ A key is a type byte plus 16 bytes. These are the start of a request id or spend
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from enum import Enum
 from typing import Protocol
 
+from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.messages.codec import BadMessage, header_of, stored_message
 from cluster.protocol.messages.kinds import Request, SignedMessage
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
@@ -22,6 +24,7 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body, Head, Record
+from cluster.protocol.records.payees_paid import PayeesPaid
 from cluster.protocol.records.precedents import ApprovalRecord
 from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
@@ -153,6 +156,36 @@ def rollups_mark(wallet_id: bytes) -> bytes:
     return _mark(b"U", wallet_id, b"")
 
 
+class Known(Enum):
+    """What the records of the payments that make an address known are found by, from any wallet."""
+
+    SPEND = b"S"
+    PAYEE = b"K"
+    NAME = b"N"
+    LOOKS = b"L"
+
+
+def known_mark(kind: Known, key: bytes) -> bytes:
+    """Return the index key of the `payees-paid` records with a spend id, a payee, or a name's or address's looks."""
+    return _mark(kind.value, b"", key)
+
+
+def paid_coin_mark(txid: bytes, vout: int) -> bytes:
+    """Return the index key of the `payees-paid` records that use a coin."""
+    return _mark(b"C", b"", txid + vout.to_bytes(4, "big"))
+
+
+def payee_marks(entry: PayeesPaid) -> set[bytes]:
+    """Return all index keys of a `payees-paid` record."""
+    marks = {known_mark(Known.SPEND, entry.spend_id), *(paid_coin_mark(*coin) for coin in entry.outpoints)}
+    for row in entry.rows:
+        marks.add(known_mark(Known.PAYEE, row.payee))
+        marks.update(known_mark(Known.LOOKS, part.encode()) for part in address_looks(row.to))
+        if row.name:
+            marks.add(known_mark(Known.NAME, name_looks(row.name).encode()))
+    return marks
+
+
 def _mark(kind: bytes, wallet_id: bytes, about: bytes) -> bytes:
     return kind + tagged_hash("assent/past", kind, wallet_id, about)[:_BYTES]
 
@@ -184,6 +217,8 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield from {payment_mark(*payment) for payment in entry.payments}
         case ApprovalRecord():
             yield from {payment_mark(*payment) for payment in entry.payments}
+        case PayeesPaid():
+            yield from payee_marks(entry)
         case SwapRecord():
             yield from (invoice_mark(entry.payment_hash), swaps_mark(wallet_id))
         case TagsSigned():

@@ -122,6 +122,7 @@ from cluster.protocol.records.offline import (
 )
 from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
 from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
+from cluster.protocol.records.payees_paid import PayeesPaid
 from cluster.protocol.records.precedents import (
     ApprovalRecord,
     KeptReplyRecord,
@@ -192,6 +193,7 @@ KINDS: dict[str, type[Body]] = {
     "person-said": ApproverReplyRecord,
     "refusal": RefusalRecord,
     "approval": ApprovalRecord,
+    "payees-paid": PayeesPaid,
     **TAG_KINDS,
     "kept-reply": KeptReplyRecord,
     "rejection": RejectionRecord,

@@ -22,6 +22,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     Verdict,
 )
+from cluster.protocol.messages.signing import verdict_limit
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 from policy.quorum import Conditions
@@ -125,7 +126,11 @@ def read_verdict(
 
 def check_verdict_about(signed: SignedMessage, charter: Charter, request_id: bytes) -> Message:
     """Verify and return a wallet member's verdict on a request, whatever its date. Raises BadMessage."""
-    return _check_subject(open_inner(signed, Kind.VERDICT), charter, request_id)
+    message = _check_subject(open_inner(signed, Kind.VERDICT), charter, request_id)
+    assert isinstance(message.body, Verdict)
+    if len(signed.letter) > verdict_limit(message.body.decision, charter.n):
+        raise BadMessage("letter-oversize", f"a verdict of {len(signed.letter)} bytes exceeds its size limit")
+    return message
 
 
 def read_approval(

@@ -6,13 +6,13 @@ changes where money can go although the policy names no new address.
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby
 
 from cluster.errors import one_line
+from cluster.protocol.inputs.list_comments import list_comments
 from cluster.protocol.inputs.text import name_key
 from cluster.protocol.requests.destinations_shown import (
     DestinationShown,
@@ -30,7 +30,6 @@ from taproot import payee_text
 
 __all__ = ["ChangedDestinations"]
 
-MAX_NAME_CHARS = 60
 MAX_RULES_NAMED = 20
 """The most rules named beside one destination. A hostile policy could have thousands use each address."""
 
@@ -41,7 +40,6 @@ _KEYWORDS = {
     MEMO: "memo (data outputs without value)",
     INVOICES: "invoices (every Lightning invoice)",
 }
-_COMMENTED = re.compile(r""" *- +(?:\{ *descriptor: *)?["']?([^\s"']+)""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +83,7 @@ class ChangedDestinations:
         self._wallet_names = wallet_names
         self._claims = {it.id: it.name for it in (*(old or new).named_wallets, *new.named_wallets)}
         self._network = new.network
-        self._names = _comments(old_text) | _comments(new_text)
+        self._names = list_comments(old_text) | list_comments(new_text)
         self._files = {
             missing_list(digest): PayeeFileNeeded(_file_name(digest, f"{new_text}\n{old_text}"), digest.hex())
             for digest in new.missing_payees | (old or new).missing_payees
@@ -227,16 +225,6 @@ def _take_runs(found: DescriptorRange, changes: dict[bytes, tuple[int, str]]) ->
 def _bounded(rules: list[str]) -> list[str]:
     more = len(rules) - MAX_RULES_NAMED
     return rules if more <= 0 else [*rules[:MAX_RULES_NAMED], f"{more} more rules and lists"]
-
-
-def _comments(text: str) -> dict[str, str]:
-    """Map each list item that has a line of its own, in lower case, to its comment, made safe for one line."""
-    names = {}
-    for line in text.splitlines():
-        item, _, comment = line.partition(" #")
-        if comment.strip() and (match := _COMMENTED.match(item)):
-            names[match[1].lower()] = one_line(comment.strip()[:MAX_NAME_CHARS]).replace('"', "'")
-    return names
 
 
 def _file_name(digest: bytes, text: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 
 from msgspec import Struct
 
@@ -19,9 +20,11 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.messages.tags import Tags
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
+from cluster.protocol.requests.notes import names_fit
 from cluster.protocol.requests.offers import Offers, read_offers
 from cluster.protocol.requests.payment_orders import is_order, read_ordered
 from cluster.protocol.requests.proof_requests import (
@@ -85,6 +88,7 @@ class Subject:
     intent: SignedIntent | None = field(default=None, repr=False)
     offers: Offers = field(default_factory=Offers, repr=False)
     tags: Tags | None = field(default=None, repr=False)
+    names: tuple[ClaimedName, ...] = field(default=(), repr=False)
     _tasks: dict[str, tuple[SigningTask, ...]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
@@ -234,7 +238,7 @@ class Subject:
     def body(self, client_nonce: bytes) -> Request:
         """Return the message body that asks for this."""
         intent = None if self.intent is None else self.intent.signed
-        return Request(self.psbt, self.note, client_nonce, intent, self.route.name, self.tags)
+        return Request(self.psbt, self.note, client_nonce, intent, self.route.name, self.tags, self.names)
 
     def finalise(self, signed: Signed) -> bytes:
         """Return the bytes of the finalised, verified transaction. Raises BadRequest if the signatures are invalid.
@@ -384,8 +388,19 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
         )
     spend, spend_key = read_ordered(body.psbt, wallet) if is_order(body.psbt) else _read(body, wallet, route)
     subject = Subject(
-        wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent, tags=body.tags
+        wallet,
+        NO_ID,
+        spend_key,
+        spend,
+        route,
+        client,
+        body.note,
+        body.psbt,
+        intent,
+        tags=body.tags,
+        names=body.names,
     )
+    _check_names(body, spend)
     if route.outsiders:
         tasks = subject.tasks(frozenset())
         with _as_bad_request():
@@ -400,8 +415,8 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
 
 
 def _read_proof(wallet: Wallet, body: Request, client: bytes) -> Subject:
-    if body.tags is not None:
-        raise BadRequest("request-tags", "a proof pays nothing, so it has no tags")
+    if body.tags is not None or body.names:
+        raise BadRequest("request-tags", "a proof pays nothing, so it has no tags or names")
     spend = read_claimed(body, wallet)
     route = wallet.routes[""]
     subject = Subject(wallet, NO_ID, NO_ID, spend, route, client, body.note, body.psbt)
@@ -417,9 +432,9 @@ def request_id_of(
     intent: SignedIntent | None,
     content: Request | Subject,
 ) -> bytes:
-    """Return the id of a request for the spend id `spend_key`, with the note, PSBT and tags of `content`."""
+    """Return the id of a request for the spend id `spend_key`, with the note, PSBT, tags and names of `content`."""
     note = _note_bytes(content.note)
-    untagged = tagged_hash(
+    request_id = tagged_hash(
         "assent/request",
         spend_key,
         client,
@@ -429,11 +444,21 @@ def request_id_of(
         note,
         content.psbt,  # in full, with external signers' fields, so that one id means one PSBT
     )
-    return (
-        untagged
-        if content.tags is None
-        else tagged_hash("assent/request/tags", untagged, encode(content.tags))
+    if content.tags is not None:
+        request_id = tagged_hash("assent/request/tags", request_id, encode(content.tags))
+    if content.names:
+        request_id = tagged_hash("assent/request/names", request_id, encode(content.names))
+    return request_id
+
+
+def _check_names(body: Request, spend: Spend) -> None:
+    """Raise BadRequest unless each name belongs to one output, in their order, so that none can go unseen."""
+    outputs = [claim.output for claim in body.names if claim.name]
+    is_placed = len(outputs) == len(body.names) and all(
+        a < b for a, b in pairwise([*outputs, len(spend.outputs)])
     )
+    if not is_placed or not names_fit(body.names, body.psbt):
+        raise BadRequest("request-names", "the payees' names do not fit the outputs, or are too long")
 
 
 def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:

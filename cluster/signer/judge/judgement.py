@@ -243,6 +243,9 @@ class ChannelGate(Protocol):
 class Judge(Protocol):
     """Judges one node's requests, and tracks the state that its judgements depend on."""
 
+    removed_payees: Callable[[Subject], frozenset[bytes]]
+    """Finds a request's payees that were removed. The handler of proposals sets it when it loads."""
+
     @property
     def profiles(self) -> Profiles:
         """The active profiles."""

@@ -7,7 +7,7 @@ one, and a node without any profile refuses everything.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from copy import copy
 from typing import TYPE_CHECKING, Self
 
@@ -117,6 +117,7 @@ class PolicyJudge(Timekeeper):
         self._proof_rules: ProofRules | None = None
         self._log = chain
         self.paid: PaidByChannel | None = None
+        self.removed_payees: Callable[[Subject], frozenset[bytes]] = lambda subject: frozenset()
 
     def with_payments(self) -> PaidByChannel:
         """Return `paid`, which is created on the first call."""
@@ -361,6 +362,7 @@ class PolicyJudge(Timekeeper):
             wallet_has=self.profiles.wallets.has,
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
+            removed=self.removed_payees(subject),
             funds_channel=bool(self._gated(subject).funding),
         )
         return facts if self.paid is None else self.paid.known_of(facts, subject, now)

@@ -39,7 +39,7 @@ def world():
     """Two payments, on Friday 2027-01-15 and on the Tuesday after, with a new policy in between."""
     world = PolicedWorld(FRIENDS)
     wallet = world.make_wallet()
-    world.request(wallet, payment(wallet, script=STRANGER), write_note(NOTE, {0: "@SUM(A1)"}, ""))
+    world.request(wallet, payment(wallet, script=STRANGER), write_note(NOTE, ""), names={0: "@SUM(A1)"})
     world.run(ms=3_000)
     world.advance(4 * 86_400_000)
     world.adopt("node0", STRICTER)
@@ -96,8 +96,8 @@ def test_a_requesters_text_starts_no_row_and_keeps_its_amounts(tmp_path, capsys,
     if place == "proof":
         view = request_proof(world, wallet, "I owe 5_000sat" + " " * 80 + "forged")
     else:
-        note = write_note(texts["note"], {0: texts["name"]}, texts["origin"])
-        view = world.request(wallet, payment(wallet, script=STRANGER), note)
+        note = write_note(texts["note"], texts["origin"])
+        view = world.request(wallet, payment(wallet, script=STRANGER), note, names={0: texts["name"]})
     world.run(ms=3_000)
     at_node = "--datadir", str(stored(world, tmp_path).path)
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)

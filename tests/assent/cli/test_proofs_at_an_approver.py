@@ -8,6 +8,7 @@ from worlds.message_proofs import request_proof
 from worlds.proof_texts import IMITATION, part
 
 from assent._client.approver.approver import OpenRequest
+from assent.cli.output import Output
 from assent.cli.people import request_facts, request_text
 from assent.ui.proofs import approve_proofs
 from cluster.admin.answered import Answered
@@ -42,7 +43,7 @@ def test_a_terminal_and_a_page_get_the_whole_text_and_nothing_of_a_payment(compa
     person, subject = company.world.person("ann"), company.proofs[0].subject
     view = person.views[subject.request_id]
     request = OpenRequest.of(SimpleNamespace(person=person, answered=Answered(b"")), view)
-    shown = request_text(request, person.roster)
+    shown = request_text(Output(as_json=False), request, person.roster)
     assert "\n  ".join(text_rows(IMITATION)) in shown and "moves no coins" in shown
     assert "from client client" in shown and "1 other request has the same text" in shown
     addresses = [company.wallet.public.address(path) for path in part(0)]

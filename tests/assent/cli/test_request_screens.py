@@ -38,6 +38,7 @@ limits:
 tiers:
   - {name: any, when: {pays_only: anyone}, then: {ask: {match: true}}}
 """
+NEW = "NEW ADDRESS: it is not listed, and no approved payment to it is known"
 OTHER = b"\x00\x14" + bytes(range(20))
 
 
@@ -70,8 +71,8 @@ def two_payees(wallet, seed):
 def ask(home, note="March", name="Ben", *, raw=None, yes=True):
     """Request a payment in which only OTHER has a name, and answer it on node1. Return its id and OTHER's address."""
     psbt, outputs = two_payees(home.wallet, len(home.world.seats["client"].disk))
-    text = raw or write_note(note, {outputs[OTHER].index: name}, "phone")
-    view = home.world.request(home.wallet, psbt, text)
+    text = raw or write_note(note, "phone")
+    view = home.world.request(home.wallet, psbt, text, names={outputs[OTHER].index: name})
     home.world.run(ms=2_000)
     request_id = view.subject.request_id
     home.world.answer("node1", Answer(request_id, yes, request_number(request_id)))
@@ -93,7 +94,7 @@ def test_each_command_puts_the_name_below_its_address(home, capsys, command):
     number = request_number(bytes.fromhex(request))
     words = {"pending": (), "approve": (request, "--number", number, *PASS)}.get(command, (request,))
     shown = at_node(home, capsys, command, *words).partition(request)[2].partition("\n\n")[0]
-    assert f"to {address}\n    the requester says: payee “Ben” (unverified)\n" in shown
+    assert f"to {address}\n    {NEW}\n    the requester says: payee “Ben” (unverified)\n" in shown
     assert shown.count("payee “") == 1
     assert "the requester says: note “March” (unverified)\n" in shown
     assert "the requester says: entered on “phone” (unverified)\n" in shown
@@ -109,10 +110,9 @@ def test_json_keeps_the_whole_note_and_gains_its_parts(home, capsys):
     [pending] = [one for one in at_node(home, capsys, "pending", "--json")["pending"] if one["id"] == request]
     assert pending["note"].startswith("March | ")
     for facts in (pending, at_node(home, capsys, "explain", request, "--json")):
-        assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben", "is_first": ANY} in facts[
-            "payments"
-        ]
-        assert facts["requester_says"] == {"note": "March", "origin": "phone", "more_names": 0}
+        known = {"is_first": True, "status": "new", "attention": ANY}
+        assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben", **known} in facts["payments"]
+        assert facts["requester_says"] == {"note": "March", "origin": "phone"}
         assert facts["approvals"]["missing"] == ["node0", "node2"]
     assert at_node(home, capsys, "refuse", request, "--json")["approvals"]["refused"] == ["node0"]
 
@@ -251,20 +251,24 @@ def test_the_air_gapped_signer_shows_names_and_what_a_rejection_does(monkeypatch
     if threshold == 2:
         world.switch_off("node1")
     psbt, outputs = two_payees(world.wallet, 1)
-    view = world.request(world.wallet, psbt, write_note("March", {outputs[OTHER].index: "Ben"}, "phone"))
+    view = world.request(
+        world.wallet, psbt, write_note("March", "phone"), names={outputs[OTHER].index: "Ben"}
+    )
     world.run(ms=1_500)
 
     def prompts(keeper):
         node, premises = keeper.visit.node, keeper.visit.premises
         signer = SimpleNamespace(premises=premises, party=SimpleNamespace(need_roster=lambda: node.roster))
-        return OwnerPrompts(SimpleNamespace(talk=lambda text, _: told.append(text)), signer)
+        return OwnerPrompts(SimpleNamespace(talk=lambda text, _: told.append(text), verbose=False), signer)
 
     monkeypatch.setattr(Keeper, "shown", lambda keeper, *what: prompts(keeper).shown(*what))
     monkeypatch.setattr(Keeper, "confirms", lambda keeper, ticket: prompts(keeper).confirms(ticket))
     with CliRunner().isolation(input="no\n"):
         world.visit(world.export(view))
     shown = "\n".join(told)
-    assert f"to {outputs[OTHER].address}\n    the requester says: payee “Ben” (unverified)\n" in shown
+    assert (
+        f"to {outputs[OTHER].address}\n    {NEW}\n    the requester says: payee “Ben” (unverified)\n" in shown
+    )
     assert "note “March”" in shown and "entered on “phone”" in shown
     assert ("no approval in this bundle from: node1" in shown) is (threshold == 2)
     assert ("can still sign" in shown) is (threshold == 2)

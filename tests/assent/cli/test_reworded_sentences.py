@@ -10,12 +10,12 @@ from assent._device.inbox import lock_times
 from assent._device.policies.allow_payee import AwaitingConsents
 from assent.cli import hints
 from assent.cli.request_rows import spend_rows
-from cluster.admin.pending import Payment, RequesterSays
 from cluster.errors import ChainError, NonceError
 from cluster.features.airgap.device import errors
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.orders import Refused
 from cluster.protocol.messages.offline import BundleReply, Outcome
+from cluster.protocol.payees.shown import Payment
 from lightning import values
 
 ADA = "bcrt1q757psqtrwz2n0pmjxnzva5vx9rcwkn2x05088g"
@@ -24,9 +24,14 @@ SCRIPT = "6a" + "cd" * 40
 
 
 def test_each_name_is_below_its_payee_and_never_below_an_invoices_words():
-    lines = [f"{NODE} gets 1sat", f"  it says {ADA}", f"{ADA} gets 2sat", f"({SCRIPT[:48]}) gets 3sat"]
+    lines = [
+        f"pay 1sat to {NODE}",
+        f"  pay 1sat to {ADA}",
+        f"pay 2sat to {ADA}",
+        f"pay 3sat to ({SCRIPT[:48]})",
+    ]
     payees = [Payment(NODE, 1, "Shop"), Payment(ADA, 2, "Ada"), Payment(f"script:{SCRIPT}", 3, "Data")]
-    rows = spend_rows(lines, payees, RequesterSays("", "", 0))
+    rows = spend_rows(lines, payees, None)
     assert len(rows) == 7 and "Shop" in rows[1] and "Ada" in rows[4] and "Data" in rows[6]
 
 

@@ -25,6 +25,7 @@ from cluster.features.channels.protocol.subjects import payment_of
 from cluster.process.device_connection import now
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.records.payments import ChannelRequestRecord, PaymentRecord, StopReason, StopRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.notes import write_note
@@ -114,7 +115,8 @@ def request_or_stop(
     ordered = write_order(
         PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only, sealed)
     )
-    body = Request(ordered, _note(ledger, record, channel), NO_ID, tags=Tagger.of(keys).for_channels(payment))
+    tags, note = Tagger.of(keys).for_channels(payment), _note(ledger, record, channel)
+    body = Request(ordered, note, NO_ID, tags=tags, names=_names(record))
     try:
         subject = read_once(line.wallet, body, authority.identity.public)
     except BadRequest as bad:
@@ -130,8 +132,12 @@ def request_or_stop(
 
 
 def _note(ledger: Ledger, record: PaymentRecord, channel: ByChannel) -> str:
-    """Return what the members cannot verify: the payment's note, a Lightning address, and who has asked."""
-    payee = record.outputs[0]
+    """Return what the members cannot verify: the payment's note, and who has asked."""
     is_app = bool(ledger.book.rows("SELECT 1 FROM app_token WHERE token = ?", channel.order.token))
-    names = {} if offer_of(payee.script) else {0: payee.name}
-    return write_note(note_text(ledger.book, record), names, origin_name(record, is_app=is_app))
+    return write_note(note_text(ledger.book, record), origin_name(record, is_app=is_app))
+
+
+def _names(record: PaymentRecord) -> tuple[ClaimedName, ...]:
+    """Return the payee's name, such as its Lightning address. An offer has only its id."""
+    payee = record.outputs[0]
+    return (ClaimedName(0, payee.name),) if payee.name and not offer_of(payee.script) else ()

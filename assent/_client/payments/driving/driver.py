@@ -28,10 +28,11 @@ from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import NoQuorum, Refused, Waiting
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.messages.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
-from cluster.protocol.requests.notes import write_note
+from cluster.protocol.requests.notes import fitted_names, write_note
 from policy.judging.channel_tags import INVOICE_TWICE
 from policy.judging.tags import OWNER_NO
 from taproot.choose import Draft
@@ -132,7 +133,9 @@ class Driver:
                     code="replacement-overpays",
                 )
             tags = self.tagger.for_attempt(self.wallet.ledger, payment, attempt)
-            verdicts = self.signer.request(payment, attempt, replace(subject, tags=tags))
+            verdicts = self.signer.request(
+                payment, attempt, replace(subject, tags=tags, names=names_of(payment, attempt))
+            )
         except Refused as refusal:
             if refusal.code in ("refusal-unproven", "request-withdrawn"):  # only the coordinator says so
                 raise NoQuorum(str(refusal), code=refusal.code) from None
@@ -188,11 +191,21 @@ def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:
 
 
 def note_of(book: WalletDb, payment: Payment, attempt: Attempt) -> str:
-    """Return the note for an attempt's request: the payment's note, its payees' names and its origin."""
-    record = payment.record
+    """Return the note for an attempt's request: the payment's note and its origin."""
     if not attempt.pays:
-        return write_note("cancels an earlier payment", {}, "")
+        return write_note("cancels an earlier payment", "")
+    return write_note(note_text(book, payment.record), origin_name(payment.record))
+
+
+def names_of(payment: Payment, attempt: Attempt) -> tuple[ClaimedName, ...]:
+    """Return the payees' names for an attempt's request. A name that was listed since must not stop a fee bump."""
+    if not attempt.pays or payment.is_funding:  # all fundings have one name, and each has a new address
+        return ()
     # A transaction has the payment's outputs in order, and then the change.
-    outputs = zip(record.outputs, attempt.record.outputs, strict=False)
-    names = {index: o.name for index, (o, (script, _)) in enumerate(outputs) if o.name and o.script == script}
-    return write_note(note_text(book, record), names, origin_name(record))
+    outputs = zip(payment.record.outputs, attempt.record.outputs, strict=False)
+    names = [
+        ClaimedName(index, output.name, has_moved=attempt.record.role is Role.BUMP)
+        for index, (output, (script, _)) in enumerate(outputs)
+        if output.name and output.script == script
+    ]
+    return fitted_names(names, attempt.record.psbt)

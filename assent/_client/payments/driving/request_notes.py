@@ -9,7 +9,6 @@ from cluster.protocol.records.payments import Origin, PaymentRecord
 __all__ = ["note_text", "origin_name"]
 
 _MAX_DESCRIPTION_CHARS = 80
-"""A longer text of the payee's could push its Lightning address out of the note."""
 
 
 def note_text(book: WalletDb, record: PaymentRecord) -> str:

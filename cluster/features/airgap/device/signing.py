@@ -246,4 +246,6 @@ def _sign_and_store(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, tur
     node.beats.keep(
         filter(None, (statement_of(approval.verdict_message) for approval in quorum.approvals)), turn
     )
-    return node.signing.orders.keep(ticket, session_id, quorum.digest, part, turn)
+    record = node.signing.orders.keep(ticket, session_id, quorum.digest, part, turn)
+    node.signing.tickets.note_paid(ticket, turn)  # this device never sees the finished transaction
+    return record

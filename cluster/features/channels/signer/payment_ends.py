@@ -108,6 +108,8 @@ class PaymentEnds:
         if results:
             turn.store(PaymentsEnded(turn.now.wall_ms, tuple(results.values())), self._membership.wallet_id)
             self._missed = None, ()
+            failed = [(payment_hash, 0) for _, payment_hash, sats in results.values() if sats is None]
+            self._signing.tickets.paid_payees.note_stopped(failed, self._membership.wallet_id, turn)
             for key, _, leaving_sats in results.values():
                 self._loans.end(key, leaving_sats or 0, turn)
                 del self._payments[key]

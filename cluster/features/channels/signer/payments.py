@@ -215,6 +215,7 @@ class Payments:
         booked = replace(booked, lent=self._loans.lend(subject, turn))
         self._loop_orders.keep(subject, order.request, turn)
         self._tickets.signed_tags.note(subject, turn)
+        self._tickets.note_paid(ticket, turn)
         turn.store(booked, self._membership.wallet_id)
         return booked
 

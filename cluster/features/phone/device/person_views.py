@@ -14,8 +14,8 @@ from cluster.admin.precedent_lines import precedents_at_approver
 from cluster.admin.proof_shown import proof_lines, proof_of, proof_warnings
 from cluster.admin.request_details import (
     approvals_at_approver,
-    named_payments,
     payment_progress,
+    payments_at_approver,
     requester_says,
 )
 from cluster.admin.request_fields import text_of
@@ -192,9 +192,9 @@ class ApproverViews:
             earlier = precedents_at_approver(self.person, view, self.answered, self.now_ms)
             lines = [*proof_lines(proof), *earlier]
             return facts | {"proof": to_builtins(proof), "lines": lines, **proof_warnings(earlier)}
-        return facts | self._payment_facts(view, has_lapsed=has_lapsed)
+        return facts | self._payment_facts(view)
 
-    def _payment_facts(self, view: RequestView, *, has_lapsed: bool) -> dict[str, object]:
+    def _payment_facts(self, view: RequestView) -> dict[str, object]:
         subject, spend = view.subject, view.subject.spend
         unusual = Unusual.of(
             spend, approved_before(self.records, self.person.wallets, spend), Present(wall_ms=self.now_ms)
@@ -207,12 +207,7 @@ class ApproverViews:
             "sent_sats": spend.sent_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats,
-            "payments": to_builtins(
-                named_payments(
-                    subject,
-                    lambda payee: has_lapsed or self.answered.has_paid(subject, payee, self.person.wallets),
-                )
-            ),
+            "payments": to_builtins(payments_at_approver(view)),
             "txid": spend.txid_hex or None,
             "channel_payment": to_builtins(channel_payment_of(spend)),
             "payment_progress": payment_progress(

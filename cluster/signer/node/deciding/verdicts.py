@@ -43,9 +43,11 @@ from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge, Judgement, Replies
 from cluster.signer.node.deciding.chain import store_chain_facts
 from cluster.signer.node.deciding.own_refusals import OwnRefusals
+from cluster.signer.node.deciding.payee_reports import misnamed_refusal, with_payees
 from cluster.signer.node.deciding.swaps import store_swaps
 from cluster.signer.node.deciding.verdict_queue import ROUND_MS, VerdictQueue
 from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.requests.known_payees import KnownPayees
 from cluster.signer.node.requests.stopped_tags import stop_codes
 from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets, reply_gone, send_for_ticket
@@ -83,7 +85,14 @@ class Verdicts:
     """Judges requests and sends the verdicts."""
 
     def __init__(
-        self, roster: Roster, board: Board, vault: Vault, judge: Judge, tickets: Tickets, heads: HeadHandler
+        self,
+        roster: Roster,
+        board: Board,
+        vault: Vault,
+        judge: Judge,
+        tickets: Tickets,
+        heads: HeadHandler,
+        payees: KnownPayees,
     ) -> None:
         self._roster = roster
         self._me = board.me
@@ -93,6 +102,7 @@ class Verdicts:
         self._judge = judge
         self._tickets = tickets
         self._heads = heads
+        self._payees = payees
         self._queue = VerdictQueue()
         self._unchecked_period = range(0)
         self.expects_date: Callable[[Now], bool] = lambda now: False
@@ -122,6 +132,8 @@ class Verdicts:
         else:
             replies = self._tickets.words(ticket, turn.now.wall_ms)
             ticket.judgement = self._judge.judge(subject, replies, turn.now)
+            if ticket.judged is None and (outputs := self._payees.misnamed(subject)):
+                ticket.judgement = misnamed_refusal(ticket.judgement, outputs)
             self._apply_effects(ticket, turn)
             if self._is_stopped_by_freeze(ticket, replies):
                 ticket.judgement = Judgement.refusal(("policy-frozen",), ticket.judgement.policy_digest)
@@ -189,7 +201,8 @@ class Verdicts:
         if later and (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
             report = replace(report, remaining=remaining)
         report = self._tickets.precedents.with_warnings(report, ticket.subject, turn.now.wall_ms)
-        return ticket.verdict(turn, report)
+        verdict = ticket.verdict(turn, report)
+        return with_payees(verdict, ticket.subject, self._payees) if self._roster.people else verdict
 
     def report(self, judged: Report, used_up: UsedUp | None) -> Report:
         """Add a used-up budget, and the nodes and approvers who are suspended here, to a judgement's report."""

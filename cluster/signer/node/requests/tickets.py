@@ -50,6 +50,7 @@ from cluster.protocol.records.past import (
     transfer_mark,
     transfer_of,
 )
+from cluster.protocol.records.payees_paid import PayeesPaid
 from cluster.protocol.records.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
@@ -63,6 +64,7 @@ from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge, Judgement, OwnerReply, PeerReplies, PersonReply, Replies
 from cluster.signer.node.requests.commitments import Commitments
+from cluster.signer.node.requests.paid_payees import PaidPayees
 from cluster.signer.node.requests.peer_refusals import PeerRefusals
 from cluster.signer.node.requests.people_replies import PeopleReplies
 from cluster.signer.node.requests.precedents import Precedents
@@ -70,7 +72,7 @@ from cluster.signer.node.requests.signed_tags import SignedTags
 from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.requests.waits import Waits
 from policy.judging.rescuing import is_rescue
-from policy.judging.tags import HOURS, awaits_news
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, HOURS, awaits_news
 
 if TYPE_CHECKING:
     from cluster.signer.node.requests.booked import BookedPayments
@@ -118,6 +120,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.precedents = Precedents(judge, wallets, chain)
         self.commitments = Commitments()
         self.signed_tags = SignedTags(judge, chain)
+        self.paid_payees = PaidPayees(chain)
         self.recently_signed = RecentlySigned()
         self.booked: dict[bytes, BookedPayments] = {}  # by channel wallet
         self.answers: dict[bytes, StoredOwnerReply] = {}
@@ -139,7 +142,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """
         latest: dict[object, Ticket] = {}
         for ticket in (ticket for ticket in self.live() if ticket.expires_at_ms >= wall_ms):
-            same = ticket.psbt_id, ticket.subject.client, ticket.subject.note, ticket.judgement.asks_owner
+            subject = ticket.subject
+            same = ticket.psbt_id, subject.client, subject.note, subject.names, ticket.judgement.asks_owner
             is_renewable = ticket.state is State.OPEN and not carries_proof(ticket.letter)
             key = same if is_renewable else ticket.request_id
             if ticket.expires_at_ms >= latest.get(key, ticket).expires_at_ms:
@@ -232,6 +236,25 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         open_until_ms = ticket.expires_at_ms if is_waiting else 0
         return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen, self.is_behind())
 
+    def note_paid(self, ticket: Ticket, turn: Turn) -> None:
+        """Store whom a complete payment has paid, if a person has approved it and nobody has refused it."""
+        self.paid_payees.note_signed(
+            ticket.subject, turn, is_approved=self._is_approved(ticket, turn.now.wall_ms)
+        )
+
+    def _is_approved(self, ticket: Ticket, wall_ms: int) -> bool:
+        """An unlocked terminal may be the thief's, and so may an approver whom the policy did not ask for."""
+        judged = ticket.judged
+        if judged is None or Decision(judged.decision) is not Decision.APPROVE:
+            return False
+        has_people = not {ASK_PEOPLE, ASK_DISTINCT}.isdisjoint(judged.codes)
+        if not has_people and judged.spend_id not in self.answers:
+            return False
+        replies = self.words(ticket, wall_ms)
+        owner = replies.owner
+        has_owner = owner is not None and owner.yes and not owner.unlocked
+        return (has_people or has_owner) and not self.precedents.is_refused(ticket.subject)
+
     def _rejections_of(self, ticket: Ticket) -> dict[bytes, PersonReply]:
         """Return the rejections that refuse a request, by approver. No approval beats one without its release.
 
@@ -323,7 +346,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 return spend_id in self._waits.spend_ids
             case PeerRefusedRecord():
                 return self.refusals.is_first(entry) or self.keeps(entry.request_id)
-            case RefusalRecord() | ApprovalRecord() | TagsSigned():
+            case RefusalRecord() | ApprovalRecord() | TagsSigned() | PayeesPaid():
                 return isinstance(entry, RefusalRecord) and self._needs_refusal(entry)
             case RejectionRecord() | RejectionLifted():
                 return self.precedents.rejections.needs(entry)
@@ -363,6 +386,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """Update the signing requests and the replies to them from a new or replayed log record."""
         self.precedents.apply(entry)
         self.signed_tags.apply(entry)
+        self.paid_payees.apply(entry)
         self._contest(entry, wallet_id)
         match entry:
             case RequestRecord():

@@ -249,6 +249,7 @@ class Orders:
             asked=ticket.judgement.asked,
         )
         self._note_signed(subject, turn)
+        self._tickets.paid_payees.note_signed(subject, turn, is_approved=False)  # until it is complete
         store_chain_facts(ticket, turn)
         turn.store(record, subject.wallet.wallet_id)
         return record
@@ -307,6 +308,7 @@ class Orders:
         )
         self._verdicts.drop_nonces(ticket)
         self._note_signed(subject, turn)
+        self._tickets.note_paid(ticket, turn)
         turn.store(record, subject.wallet.wallet_id)
         for other in self._roster.coordinators:
             if other.identity != message.header.sender:

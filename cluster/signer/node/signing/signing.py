@@ -33,6 +33,7 @@ from cluster.signer.node.deciding.peer_votes import PeerVotes
 from cluster.signer.node.deciding.people import People
 from cluster.signer.node.deciding.request_stops import RequestStops
 from cluster.signer.node.deciding.verdicts import Verdicts
+from cluster.signer.node.requests.known_payees import KnownPayees
 from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets
 from cluster.signer.node.signing.orders import Orders
@@ -67,7 +68,8 @@ class SigningHandler:
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
-        self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads)
+        self.payees = KnownPayees(roster, board, judge, wallets, self.tickets.paid_payees)
+        self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads, self.payees)
         self._peer_votes = PeerVotes(roster, me, judge, self.tickets, self.verdicts, heads)
         self._stops = RequestStops(board, judge, wallets, self.tickets, self.verdicts, self._peer_votes)
         obey_tag_stops(board, self.tickets, self.verdicts)

@@ -29,8 +29,8 @@ def started(policy=FRIENDS):
     return world
 
 
-def ask(world, psbt, note=""):
-    view = world.request(world.wallet, psbt, note)
+def ask(world, psbt, note="", **more):
+    view = world.request(world.wallet, psbt, note, **more)
     world.run(ms=3_000)
     return view
 
@@ -41,7 +41,7 @@ def rows_of(entries):
 
 def test_a_payment_has_its_ids_amounts_and_policy_at_every_node(tmp_path):
     world = started()
-    view = ask(world, payment(world.wallet, script=STRANGER), write_note("rent", {0: "Bo"}, "desk"))
+    view = ask(world, payment(world.wallet, script=STRANGER), write_note("rent", "desk"), names={0: "Bo"})
     world.snapshot("node0")
     for node, outcome in (("node0", "signed"), ("node2", "signed-by-others")):
         [entry] = requests_of(world, tmp_path, node)

@@ -107,21 +107,28 @@ class Removals:
         )
 
     def stands(self, removal: Dossier, wallet_id: bytes, script: bytes) -> bool:
-        """Return True if a removal is a reason to warn of a wallet's payments to one of its scripts."""
+        """Return True if a removal keeps a wallet from paying one of its scripts unasked.
+
+        One for another wallet does so too, unless this wallet lists the payee itself.
+        """
         if removal.wallet_id not in {NO_WALLET, wallet_id}:
-            return False
+            return not self._pays(wallet_id, script) and self.stands(removal, removal.wallet_id, script)
         if removal.state_at(self._me) in {PayeeState.REMOVED, PayeeState.CANCELLED}:
             return False
-        profile = self._judge.profiles.profile_for(wallet_id)
-        is_applied = removal.state_at(self._me) == PayeeState.IN_FORCE
-        if is_applied and profile is not None and is_payee(frozenset({script}), profile):
+        places = self._judge.profiles.kept if removal.wallet_id == NO_WALLET else [wallet_id]
+        if removal.state_at(self._me) == PayeeState.IN_FORCE and any(self._pays(it, script) for it in places):
             return False  # this part of it was added again
+        profile = self._judge.profiles.profile_for(wallet_id)
         rule = ChangeRule() if profile is None else rule_of(profile)
         parties = self._parties(removal, wallet_id)
         may_remove = any(
             who == self._me or may_send(rule, self._node.roster, who, yes=False) for who in parties
         )
         return may_remove or self._me in removal.changed_at() or bool(self.witnesses(removal))
+
+    def _pays(self, wallet_id: bytes, script: bytes) -> bool:
+        profile, scripts = self._judge.profiles.profile_for(wallet_id), frozenset({script})
+        return profile is not None and (is_payee(scripts, profile) or is_in_growing_list(scripts, profile))
 
     # Steps.
 

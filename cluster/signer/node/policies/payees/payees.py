@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from itertools import islice
 
 from msgspec.structs import replace
 
@@ -109,21 +108,25 @@ class PayeeHandler(PayeeRule):
         consents = (it for it in self._node.board.on(StatementKind.CONSENT, dossier.id) if it.author == node)
         return min(consents, key=lambda it: it.id, default=None)
 
+    def removals_in(self, subject: Subject) -> dict[bytes, Dossier]:
+        """Return each payee of a request that was removed and is not listed again, with its latest removal."""
+        if not self.book.has_removals:
+            return {}
+        return {
+            output.payee: removal
+            for output in paid_outputs(subject.spend)
+            for removal in self.book.removals_of([output.payee])
+            if self._removals.stands(removal, subject.wallet.wallet_id, output.payee)
+        }
+
     def removed_among(self, subject: Subject) -> PayeeRemoved | None:
-        """Describe the first payee of a request that was removed, and that this node has not listed again."""
-        hits = []
-        for output in paid_outputs(subject.spend):
-            removals = reversed(self.book.removals_of([output.payee]))
-            standing = (
-                it for it in removals if self._removals.stands(it, subject.wallet.wallet_id, output.payee)
-            )
-            hits += [(output, removal) for removal in islice(standing, 1)]
-        if not hits:
-            return None
-        (first, removal), more = hits[0], len({output.payee for output, _ in hits}) - 1
-        return PayeeRemoved(
-            first.index, more, min(removal.made_at_ms // 1000, MAX_TOLD_SECONDS), removal.proposer[:8]
-        )
+        """Describe the first of `removals_in`."""
+        removals = self.removals_in(subject)
+        for output in (it for it in paid_outputs(subject.spend) if it.payee in removals):
+            removal = removals[output.payee]
+            at_s = min(removal.made_at_ms // 1000, MAX_TOLD_SECONDS)
+            return PayeeRemoved(output.index, len(removals) - 1, at_s, removal.proposer[:8])
+        return None
 
     def is_asked(self, dossier: Dossier, wall_ms: int) -> bool:
         """Return True if this node or another waits for the consent of this node's owner."""

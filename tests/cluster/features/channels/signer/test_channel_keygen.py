@@ -12,7 +12,7 @@ from worlds.policed import PolicedWorld
 from cluster.admin.facts import called
 from cluster.admin.member_effects import check_effects
 from cluster.admin.node_changes import node_change
-from cluster.admin.request_shown import own_channel_wallets
+from cluster.admin.request_details import payments_at_node
 from cluster.errors import Refused
 from cluster.features.channels.signer.keygen import check_proposal
 from cluster.io.settings.files import profile_of_text
@@ -22,12 +22,13 @@ from cluster.protocol.members.quorum import quorum_with
 from cluster.protocol.members.statements import NO_EDITS
 from cluster.protocol.messages.codec import BadMessage, encode
 from cluster.protocol.records.log import NO_WALLET, Anchored
+from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_wallet import TRUSTED, Fitness, channel_spec
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.origin import origin_of
 from cluster.signer.node.owner_commands import MembersProposed, NothingToAnswer
-from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 FIT = Fitness(stays_on=True, has_anchor=True, has_backend=True)
 
@@ -220,7 +221,11 @@ def test_a_member_recognises_the_wallet_s_near_addresses_unless_a_member_is_susp
         payments=[Payment(channels.public.script(path), 10_000) for path in (far, near)],
         fee_sats=500,
     )
-    spend = read_spend(psbt, savings.public)
-    assert own_channel_wallets(node, spend) == {channels.public.address(near): "channels"}
+    draft = read_draft(savings, psbt, node.me)
+
+    def ours():
+        return {it.to: it.name for it in payments_at_node(node, draft) if it.status == "ours"}
+
+    assert ours() == {channels.public.address(near): "channels"}
     monkeypatch.setattr(node.judge.suspensions, "keys", {world.node("node1").me})
-    assert own_channel_wallets(node, spend) == {}
+    assert ours() == {}

@@ -13,7 +13,7 @@ _CYRILLIC = "аa вb еe кk мm нh оo рp сc тt уy хx ѕs іl јj ԁd һh
 _GREEK = "αa βb εe ζz ηh ιl κk μm νn οo ρp τt υy χx ϲc ϳj σc"
 _ARMENIAN = "օo ոn սu հh ցg զq աw"
 _OTHERS = "il 1l |l 0o ɑa ɡg ɩl ǀl ɪl"
-_SHAPES = str.maketrans(dict(map(tuple, f"{_CYRILLIC} {_GREEK} {_ARMENIAN} {_OTHERS}".split())))  # type: ignore[arg-type]
+_SHAPES = {ord(pair[0]): pair[1] for pair in f"{_CYRILLIC} {_GREEK} {_ARMENIAN} {_OTHERS}".split()}
 
 _SMALL_GREEK = str.maketrans("ηνυμγωσ", "nvuuywo")
 """Among Latin letters these resemble others than their capitals do."""
