@@ -59,16 +59,10 @@ def layers_of(profile: Profile) -> Layers:
     layers: list[Layer] = []
     listed, current = profile.listed_scripts, profile
     while True:
-        # A file's `listed_for` looks only into the wallets that it or its base lists.
-        unseen = _wallets(profile) - _wallets(current)
-        layers.append(_layer(current, listed - unseen if unseen else listed))
+        layers.append(_layer(current, listed))
         if current.base is None:
             return tuple(layers)
         current = current.base
-
-
-def _wallets(profile: Profile) -> set[bytes]:
-    return {wallet.placeholder for wallet in profile.listed_wallets}
 
 
 def _layer(profile: Profile, listed: frozenset[bytes]) -> Layer:

@@ -166,6 +166,7 @@ def facts_for(
         funds_channel=now.as_channel and not (place.own or place.listed or place.by_channel),
         assumed_tip=0,
         wallet_has=has_sample,
+        listed_wallets=member.profile.listed_wallets,
     )
 
 

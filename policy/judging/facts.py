@@ -13,7 +13,7 @@ from policy.budget.bookings import Booking, Scope, Usage
 from policy.budget.clock import ClockReading
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
-from policy.profile.named_wallets import WalletHas, no_wallet_known
+from policy.profile.named_wallets import NamedWallet, WalletHas, no_wallet_known
 from taproot import Locks, Network, OutPoint, Spend
 
 NO_CHAIN = "this node has no chain backend"
@@ -221,6 +221,8 @@ class Facts(Struct, frozen=True, dict=True):
     """Says which scripts belong to the wallets that a policy names as `wallet:NAME`."""
     removed: frozenset[bytes] = frozenset()
     """Those of this spend's payees that were removed, and are not listed again."""
+    listed_wallets: tuple[NamedWallet, ...] = ()
+    """The wallets whose placeholders are in `listed_since_ms`."""
     debts: Debts | None = None
     is_loan: bool = False
     """Set by `judge` for a loop out that `channels.loop_out` decides in place of tiers and budgets."""

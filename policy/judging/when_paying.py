@@ -109,11 +109,11 @@ def _paid_before(_profile: Profile, facts: Facts) -> Said:
     return Said(True, "every recipient was paid by this node before")
 
 
-def _listed_for(least_ms: int, profile: Profile, facts: Facts) -> Said:
+def _listed_for(least_ms: int, _profile: Profile, facts: Facts) -> Said:
     if facts.clock is None:
         return Said(None, "this node has no clock")
     latest_ms, doubt = facts.clock.now_ms - least_ms, None
-    wallets = {wallet: facts.listed_since_ms.get(wallet.placeholder) for wallet in profile.listed_wallets}
+    wallets = {wallet: facts.listed_since_ms.get(wallet.placeholder) for wallet in facts.listed_wallets}
     ripe = _any_of(wallet for wallet, at_ms in wallets.items() if at_ms is not None and at_ms <= latest_ms)
     for output in facts.spend.outputs_to_others:
         since_ms = _listed_since(output, wallets, facts)

@@ -152,6 +152,7 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         intent=_intent(case, spend),
         assumed_tip=0,
         wallet_has=has_sample,
+        listed_wallets=profile.listed_wallets,
         lockups={
             invoice.payment_hash: (frozenset({_coin(b"locked", 0)}),)
             for invoice in spend.invoices

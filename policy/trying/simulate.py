@@ -104,6 +104,7 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             age=AgeFacts(),
             chain_unknown=_NOT_REPLAYED if profile.oracles and event.facts.chain is None else None,
             listed_since_ms=listed,
+            listed_wallets=profile.listed_wallets,
             lockups=lockups,
             paid_by_channel=frozenset(paid.setdefault(wallet, set()) & {out.payee for out in spend.outputs}),
             intent_paid_by=None,

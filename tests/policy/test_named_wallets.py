@@ -40,9 +40,9 @@ def not_ours(wallet_id: bytes, script: bytes) -> bool | None:
     return None if has_sample(wallet_id, script) else False
 
 
-def outcome(text: str, to: object, wallet_has=has_sample, more: str = "", base: str = "") -> Outcome:
+def outcome(text: str, to: object, wallet_has=has_sample, more: str = "") -> Outcome:
     case = f'tests: {{cases: [{{name: it, pay: {{"{to}": 50_000sat}}, expect: ask{more}}}]}}\n'
-    profile = profile_of_text(text + case, base=base)
+    profile = profile_of_text(text + case)
     return judge(profile, replace(facts_of(profile, profile.tests[0]), wallet_has=wallet_has)).outcome
 
 
@@ -95,13 +95,9 @@ def test_a_wallets_addresses_are_as_old_as_its_entry_in_a_list():
     assert outcome(text, "stranger", more=", listed: 25h") is Outcome.ASK
 
 
-def test_moving_a_wallet_into_the_list_of_a_base_with_listed_for_is_looser():
-    tiers, listed = (paying("anyone", more=", listed_for: 24h"), ASK), f"lists: {{ours: [{HOT}]}}\n"
-    extension = "schema: 1\nname: more\nnetwork: regtest\nextends: test\n"
-    old, new = (extension + listed, text_of(*tiers)), (extension, text_of(*tiers, more=listed))
-    assert [outcome(text, OF_HOT, base=base) for text, base in (old, new)] == [Outcome.ASK, Outcome.APPROVE]
-    profiles = (profile_of_text(text, base=base) for text, base in (old, new))
-    assert compare(*profiles).direction in {Direction.LOOSER, Direction.BOTH}
+def test_listing_a_wallet_is_looser_for_a_tier_with_listed_for():
+    tiers = paying("anyone", more=", listed_for: 24h"), ASK
+    assert direction(text_of(*tiers), text_of(*tiers, more=f"lists: {{ours: [{HOT}]}}")) is Direction.LOOSER
 
 
 def test_the_digest_covers_the_id_and_not_the_name():

@@ -360,6 +360,7 @@ class PolicyJudge(Timekeeper):
             intent=self._intent(subject),
             listed_since_ms=self._listed_since(wallet.wallet_id),
             wallet_has=self.profiles.wallets.has,
+            listed_wallets=() if profile is None else profile.listed_wallets,
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
             removed=self.removed_payees(subject),
