@@ -69,8 +69,9 @@ def _find_wallet(typed: str, wallets: KnownWallets, listed: Iterable[str]) -> Pa
     if (wallet := NamedWallet.read(typed)) is None:
         raise UsageError(f"`{shown(typed, 60)}` is not a wallet; {SPELLING}", code="invalid-payee")
     ids = [wallet.id] if wallet.has_id else [it.id for it in wallets.called(wallet.name)]
-    if addresses := list(dict.fromkeys([*(str(NamedWallet(key)) for key in ids), *listed])):
-        return PayeeFound(addresses, "")
+    ids += (it.id for it in map(NamedWallet.read, listed) if it is not None)
+    if ids:
+        return PayeeFound([str(NamedWallet(key, wallets.name_of(key))) for key in dict.fromkeys(ids)], "")
     raise UsageError(
         f"{typed}: this device has no such wallet; `assent wallet list` names them", code="unknown-payee"
     )

@@ -83,6 +83,7 @@ class Proposing:
         else:
             node, made = self.node(who), []
             handler = node.policies.payee_gate.opened()
+            draft = draft.with_wallet_ids(node.judge.profiles.wallets)
             act = lambda turn: made.append(handler.propose(draft, turn))  # noqa: E731
             self.perform(who, node.visited(act, self.now, self.entropy()))
         self.run(ms=500)

@@ -15,7 +15,6 @@ from cluster.protocol.inputs.text import name_key
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.payees import PayeeReport
-from cluster.protocol.payees.known_wallets import NO_WALLETS
 from cluster.protocol.requests.destinations_shown import WalletNames
 from cluster.protocol.requests.payee_proposals import ACTIONS, NO_PROPOSER, Action, check_proposal
 from taproot import Network
@@ -30,7 +29,7 @@ _MAX_EXPANDED = 32
 class PayeeBook:
     """Follows a board. An invalid proposal gets no dossier."""
 
-    def __init__(self, board: Board, wallet_names: WalletNames = NO_WALLETS.name_of) -> None:
+    def __init__(self, board: Board, wallet_names: WalletNames = lambda wallet_id: "") -> None:
         self.board = board
         self._wallet_names = wallet_names
         self.touched: dict[bytes, None] = {}

@@ -15,7 +15,6 @@ from cluster.protocol.inputs.proposed_payees import scripts_of
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.changed_parts import ChangedPart
 from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
-from cluster.protocol.payees.known_wallets import NO_WALLETS
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payees import LIFE_MS
 from cluster.protocol.requests.amount_changes import amount_keys
@@ -63,7 +62,7 @@ class Dossier:
     consenters: set[bytes] = field(default_factory=set)
     reports: dict[bytes, PayeeReport] = field(default_factory=dict)
     suspenders: Callable[[bytes], Container[bytes]] = lambda party: ()
-    wallet_names: WalletNames = NO_WALLETS.name_of
+    wallet_names: WalletNames = lambda wallet_id: ""
 
     @classmethod
     def of(cls, kept: Kept) -> Dossier:

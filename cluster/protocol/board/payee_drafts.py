@@ -47,18 +47,16 @@ class Draft:
         return self.kind is Action.REMOVE or (self.kind is Action.AMOUNTS and is_lowering(self.parts))
 
     def with_wallet_ids(self, known: KnownWallets) -> Draft:
-        """Return an addition with each wallet by its id alone. Raise UsageError unless it is one of ours."""
+        """Return the draft with each wallet by its id alone. Raise UsageError if it adds one that is not ours."""
 
         def by_id(address: str) -> str:
-            typed = NamedWallet.read(address)
-            return address if typed is None else str(NamedWallet(known.resolve(typed).id))
+            if (typed := NamedWallet.read(address)) is None:
+                return address
+            wallet = typed if self.kind is Action.REMOVE and typed.has_id else known.resolve(typed)
+            return str(NamedWallet(wallet.id))
 
         try:
-            return (
-                replace(self, addresses=tuple(map(by_id, self.addresses)))
-                if self.kind is Action.ADD
-                else self
-            )
+            return replace(self, addresses=tuple(map(by_id, self.addresses)))
         except ValueError as error:
             raise UsageError(str(error), code="invalid-payee") from None
 

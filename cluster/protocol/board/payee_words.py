@@ -46,6 +46,9 @@ AT_ONCE, AFTER_EARLIER = "at-once", "after-earlier"
 ON_CONSENT, OTHER_AMOUNTS = "on-consent", "other-amounts"
 """The codes for a lowering that lacks only consents, and for amounts that differ here, so that the owner decides."""
 
+AWAITS_WALLET = "awaits-wallet"
+"""The code of a report if the proposed payee is a wallet that the node does not yet know to be finished."""
+
 PARTLY = "partly"
 """The code of a report if the node's tier lacks one of a lowering's amounts, and it has taken the others."""
 
@@ -353,6 +356,7 @@ def _waiting(dossier: Dossier, node: bytes, roster: Roster, wall_ms: int, date: 
     act = f"its owner can approve it there {when}" if report.why == ASKS_LATER else f"it takes effect {when}"
     act += ", but not before its owner's own policy change has ended" if report.why == OWN_CHANGE else ""
     act += ", but only after an earlier proposal for the same tier" if report.why == AFTER_EARLIER else ""
+    act += ", but only once that wallet is finished there" if report.why == AWAITS_WALLET else ""
     act += "; its present amounts are not the ones shown" if report.why == OTHER_AMOUNTS else ""
     act += "; it must be online to receive the latest consents" if dossier.unheard(node) else ""
     missing = ", and ".join(missing_at(dossier, node, roster))

@@ -20,8 +20,10 @@ def resolved(
     """
     earlier, by_name = set(active), dict[str, NamedWallet]()
     for wallet in named:
-        same = [it for it in earlier if (it == wallet if wallet.has_id else it.name == wallet.name)]
-        others = set() if wallet.has_id else set(known.called(wallet.name)) - earlier
+        if wallet.has_id and any(wallet in {it, NamedWallet(it.id)} for it in earlier):
+            continue
+        same = [it for it in earlier if not wallet.has_id and it.name == wallet.name]
+        others = set(known.called(wallet.name)) - earlier
         is_kept = len(same) == 1 and not any(known.name_of(other.id) for other in others)
         if not is_kept and known.roster is None:
             raise ValueError(

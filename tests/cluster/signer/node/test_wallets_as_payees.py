@@ -5,7 +5,8 @@ from __future__ import annotations
 
 import pytest
 from worlds.audited_worlds import audit_of, blamed
-from worlds.suppliers import COMPANY, COOLDOWN_MS, SupplierWorld
+from worlds.seeded_company import SeededCompany
+from worlds.suppliers import COMPANY, COOLDOWN_MS, HOUR_MS, SupplierWorld
 
 from cluster.admin.payee_finding import find_payee
 from cluster.errors import UsageError
@@ -18,7 +19,9 @@ from cluster.signer.judge.noted_policy import noted_policy
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
 from policy.profile.named_wallets import NamedWallet
-from taproot import WalletPath
+from taproot import Network, WalletPath, script_to_address
+
+STRANGER = script_to_address(b"\x51\x20" + b"\x09" * 32, Network.REGTEST)
 
 
 class TwoWallets(SupplierWorld):
@@ -72,11 +75,12 @@ def test_one_proposal_lets_the_company_refill_until_one_removal(world):
     last = world.hot.public.own_indexes[-1]
     assert world.refills(1, last)
     assert not world.refills(1, last + 1)
-    assert not world.is_paid_unasked()
+    assert not world.is_paid_unasked(STRANGER)
     assert not blamed(audit_of(world))
 
     cara = world.fetch("cara")
     payee = find_payee("wallet:hot", NO_WALLET, cara.payees.book, cara.known_wallets, world.now.wall_ms)
+    assert payee.addresses == [str(world.named)]
     assert world.ends(world.disallow("cara", *payee.addresses)) == {("in-force", "none")}
     assert world.text() == COMPANY
     assert not world.refills(0, 200)
@@ -110,6 +114,33 @@ def test_a_node_stores_the_id_and_refuses_a_wallet_that_it_does_not_know(world):
         )
     world.set_policy(denying("wallet:hot"))
     assert world.text() == denying(world.named)
+
+
+def test_the_audit_blames_nodes_that_pay_a_stranger_as_the_wallet(world, monkeypatch):
+    world.add("wallet:hot", "")
+    with monkeypatch.context() as patch:
+        patch.setattr(KnownWallets, "has", lambda *_: True)
+        assert world.is_paid_unasked(STRANGER)
+    assert blamed(audit_of(world))
+
+
+def test_a_restored_node_knows_the_wallet_that_its_policy_names(tmp_path):
+    world = SeededCompany()
+    world.recover("node0", tmp_path, listing(NamedWallet(world.wallet.wallet_id, "vault")))
+    assert world.node("node0").judge.profiles.profile_for(NO_WALLET).named_wallets
+    assert world.node("node0").judge.profiles.wallets.name_of(world.wallet.wallet_id) == "vault"
+
+
+def test_a_node_counts_listed_for_from_when_it_added_the_wallet(world):
+    for node in world.node_names:
+        world.set_policy(
+            COMPANY.replace("      sent_up_to: 0.5btc", "      listed_for: 1h\n      sent_up_to: 0.5btc"),
+            node,
+        )
+    world.add("wallet:hot", "")
+    assert not world.refills(0, 0)
+    world.wait(HOUR_MS)
+    assert world.refills(0, 5)
 
 
 def test_a_name_of_two_wallets_is_refused(world):

@@ -17,6 +17,7 @@ from cluster.protocol.board.payee_words import (
     ASKS_NOW,
     AT_ONCE,
     AWAITS_POLICY,
+    AWAITS_WALLET,
     CATCHING_UP,
     CUT_OFF,
     LAST_APPROVAL,
@@ -135,7 +136,13 @@ class PayeeRule(Part):
             return PayeeReport(PayeeState.NOT_TAKEN, next(why for why, holds in faults.items() if holds))
         if dossier.kind is Action.AMOUNTS:
             return self._assess_amounts(dossier, place, profile, turn)
-        return self._progress(dossier, profile, turn)
+        is_early = any(map(self._is_unfinished, _wallet_ids(dossier)))
+        return self._progress(dossier, profile, turn, waits_for=AWAITS_WALLET if is_early else "")
+
+    def _is_unfinished(self, wallet_id: bytes) -> bool:
+        """Return True if a wallet lacks acknowledgements here. An air-gapped signer may get them after a proposal."""
+        wallet = self._node.wallets.get(wallet_id)
+        return wallet is not None and not wallet.may_receive and wallet.holders is None
 
     def _cancelled(self, dossier: Dossier, rule: ChangeRule) -> PayeeReport | None:
         heeded = self._roster.acting(dossier.said(yes=False), dossier.wallet_id)
@@ -196,12 +203,14 @@ class PayeeRule(Part):
 
     def _faults_of_payee(self, dossier: Dossier, profile: Profile) -> dict[str, bool]:
         namesakes = (it for it in payees_named(self._node.board, dossier.name) if self._me in it.listed_at)
-        wallets = filter(None, map(NamedWallet.read, dossier.addresses))
+        known = self._judge.profiles.wallets
         return {
             "no-list": not rule_of(profile).payees,
             "no-channels": not profile.channel_rules
             and any(address.startswith("offer:") for address in dossier.addresses),
-            "not-our-wallet": not all(self._judge.profiles.wallets.name_of(it.id) for it in wallets),
+            "not-our-wallet": not all(
+                known.name_of(key) or self._is_unfinished(key) for key in _wallet_ids(dossier)
+            ),
             "name-taken": any(not dossier.is_same_payee(it.addresses) for it in namesakes),
         }
 
@@ -409,6 +418,10 @@ class PayeeRule(Part):
     def _latest_ms(self, turn: Turn) -> int:
         """Return the time by which proposals expire. Setting the wall clock back must not revive one."""
         return max(turn.now.wall_ms, self._judge.budget_time(turn.now))
+
+
+def _wallet_ids(addition: Dossier) -> list[bytes]:
+    return [wallet.id for wallet in map(NamedWallet.read, addition.addresses) if wallet is not None]
 
 
 def _without_edit(edit: AmountEdit) -> PayeeReport:

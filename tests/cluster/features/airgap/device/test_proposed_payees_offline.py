@@ -173,3 +173,15 @@ def test_a_tighter_policy_names_the_payee_that_it_ends(old, new, ends) -> None:
     world.visit(world.export(), policy=PolicyProposed(COMPANY.replace(old, new)))
     warnings = [line for line in world.keepers["node2"].screen if "this policy ends" in line]
     assert [payee_id.hex()[:16] in line for line in warnings] == [True] * ends
+
+
+def test_an_air_gapped_signer_adds_a_wallet_under_the_name_that_it_knows() -> None:
+    world = SafeCompany(policy=COMPANY, safe=COMPANY, people=PEOPLE).with_wallet()
+    named = f"wallet:vault#{world.wallet.wallet_id.hex()}"
+    world.reply(world.propose_payee("node0", named, ""), "ann", "ben")
+    world.later(COOLDOWN_MS)
+    shown = []
+    world.keepers["node2"].consents = lambda question: shown.extend(question.lines) or True
+    world.round_trip()  # which brings the wallet's last acknowledgements after the proposal
+    assert named in shown[0]
+    assert named in policy_on_disk(world)
