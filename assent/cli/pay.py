@@ -15,10 +15,11 @@ import click
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.fallback import refusal_of
 from assent._client.parsing.payees import PayeeList, read_payees
-from assent._client.parsing.values import coin_of, duration_s
+from assent._client.parsing.values import duration_s
 from assent._client.paying import pay_order, preview_order
 from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.commands.command import PaymentCommand
+from assent._client.payments.drafting.named_coins import whole_outpoints
 from assent._client.payments.order import Order
 from assent._client.payments.planning.unstored import invoice_bill, reading_bill
 from assent._client.payments.results.results import PaymentInfo
@@ -38,7 +39,7 @@ from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.io.walletdb.labels import Labels
 from cluster.protocol.inputs.names import may_be_label, unclear_name
 from cluster.protocol.records.payments import PaymentKind, Role
-from taproot import Network, OutPoint
+from taproot import Network
 
 __all__ = ["pay"]
 
@@ -53,7 +54,7 @@ class _Typed:
     fee: str
     within: int
     everything: bool
-    coins: str
+    coins: tuple[str, ...]
     leaf: str
     via: str | None
     max_fee: str | None
@@ -75,9 +76,12 @@ class _Typed:
 
     def order(self) -> Order:
         """Return the order, still without its payees."""
-        inputs, kind = _coins_of(self.coins), PaymentKind.SWEEP if self.everything else PaymentKind.PAY
+        names = ",".join(self.coins)
+        inputs = whole_outpoints(names)
+        kind = PaymentKind.SWEEP if self.everything else PaymentKind.PAY
         terms = self.leaf, self.offline, self.again, self.key, self.note, self.replaces
-        order = Order(kind, (), fee_of(self.fee, self.within), b"", inputs, *terms)
+        order = Order(kind, (), fee_of(self.fee, self.within), b"", inputs or frozenset(), *terms)
+        order = replace(order, coin_names=names if inputs is None else "")
         order = replace(
             order, intent=intending_of(self.intent, signs=self.sign_intent), ignores_links=self.ignore_link
         )
@@ -104,7 +108,13 @@ class _Typed:
 @click.option(
     "--all", "everything", is_flag=True, help="Send all spendable funds to one PAYEE; give no AMOUNT."
 )
-@click.option("--coins", default="", metavar="TXID:INDEX,...", help="Spend exactly these UTXOs.")
+@click.option(
+    "--coins",
+    multiple=True,
+    metavar="COIN,...",
+    help="Spend exactly these UTXOs. Each is TXID:INDEX, its first 6 characters or more, or a label, which means "
+    "all spendable coins that have it.",
+)
 @leaf_option
 @click.option(
     "--via",
@@ -306,10 +316,6 @@ def _waiting(order: Order, expires: str | None, *, queue: bool) -> Order:
         )
     life_ms = None if expires is None else 1000 * duration_s(expires, "--expires")
     return replace(order, life_ms=life_ms, may_queue=queue)
-
-
-def _coins_of(text: str) -> frozenset[OutPoint]:
-    return frozenset(coin_of(coin.strip(), "--coins") for coin in text.split(",") if coin.strip())
 
 
 @contextmanager

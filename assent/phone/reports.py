@@ -33,8 +33,6 @@ from cluster.protocol.requests.bounds import MAX_LISTED, MAX_LONG_CHARS, MAX_SHO
 from cluster.protocol.requests.payment_results import NodeVerdict, PaymentInfo
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.wallet_payloads import Failed
-from cluster.protocol.requests.wallet_results import HistoryEntry
-from taproot import OutPoint
 
 __all__ = [
     "HERE",
@@ -200,21 +198,10 @@ def _withdrawal(wallet: SyncedWallet, info: PaymentInfo) -> payloads.ReceiptsSho
     )
 
 
-def _address_label(wallet: SyncedWallet, entry: HistoryEntry) -> str:
-    """Return the label of an address at which an incoming transaction arrived, or ""."""
-    book, txid = wallet.book, bytes.fromhex(entry.txid)[::-1]
-    coins = (
-        book.coin(OutPoint(txid, vout)) for vout in sorted(book.own_outputs(txid) if entry.sats > 0 else ())
-    )
-    labels = (wallet.labels.get("addr", book.wallet.address(coin.path)) for coin in coins if coin is not None)
-    return next(filter(None, labels), "")
-
-
 def _with_history(wallet: SyncedWallet, answer: payloads.Overview, limit: int) -> payloads.Overview:
     history, notes = holdings.history(wallet, limit), lockup_notes(wallet)
     entries = [
-        replace(entry, label=short(notes.get(entry.txid, entry.label) or _address_label(wallet, entry)))
-        for entry in reversed(history.entries)
+        replace(entry, label=short(notes.get(entry.txid, entry.label))) for entry in reversed(history.entries)
     ]
     count = bisect_right(list(accumulate(len(encode(entry)) for entry in entries)), MOST_BYTES // 2)
     return replace(

@@ -3,7 +3,10 @@
 
 import pytest
 from worlds.btcd import MINER
+from worlds.homely import SECRET
 from worlds.paper_money import Pocket, a_home
+
+import assent
 
 LINK = f"bitcoin:{MINER}?amount=0.0003&message=Order%2012&pj=https://example.com"
 FEE = ("--fee", "2sat/vB")
@@ -36,3 +39,9 @@ def test_beside_a_note_the_message_is_shown(pocket):
 def test_the_message_of_one_of_two_payees_is_only_shown(pocket):
     assert pocket("pay", LINK, MINER, "5000sat", *FEE)["payment"]["note"] == ""
     assert "Order 12" in pocket.said
+
+
+def test_python_books_the_message_and_logs_the_rest(pocket, caplog):
+    wallet = assent.Wallet.open("client", passphrase=SECRET)
+    assert wallet.pay(LINK, key="python", fee="2sat/vB").payment.note == "Order 12"
+    assert "`pj`" in caplog.text

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from assent._client.books.channels import channel_funds
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
-from assent._client.payment_state.labels import transaction_label, transaction_labels
 from assent._client.payment_state.leaf_openings import LeafOpenings
 from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.nearest_labels import coin_labels, history_labels, payment_records
 from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting.coins import Use, classify
@@ -19,7 +19,6 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo as HeldCoin
-from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.payments import PaymentRecord
 from cluster.protocol.requests.payment_results import OutputInfo
 from cluster.protocol.requests.wallet_results import (
@@ -116,13 +115,13 @@ def resend(wallet: SyncedWallet) -> None:
 
 
 def utxos(wallet: SyncedWallet, unspent: Sequence[HeldCoin] | None = None) -> tuple[Utxo, ...]:
-    """Describe these UTXOs, or all. One that has no label takes that of its address, or inherits one as change."""
+    """Describe these UTXOs, or all."""
     coins, frozen = classify(wallet, wallet.ledger.state()), wallet.labels.frozen()
     reserved, public = coins.state.reserved, wallet.known.wallet.public
     unspent = wallet.book.coins() if unspent is None else unspent
     uses = {held.coin.outpoint: use for use, group in coins.by_use.items() for held in group}
     uses |= {point: Use.FROZEN for point in coins.available if coins.is_refused(point)}
-    labels = wallet.labels.of_coins([held.coin for held in unspent])
+    labels = coin_labels(wallet.ledger, [held.coin for held in unspent])
     openings = LeafOpenings.of(wallet.ledger, wallet.source)
     return tuple(
         Utxo(
@@ -149,25 +148,20 @@ def history(wallet: SyncedWallet, newest: int | None = None) -> History:
     unfinished = tuple(_unfinished(wallet, wallet.ledger.state()))
     unsent = {entry.txid for entry in unfinished if entry.state == "signed"}
     transactions = wallet.book.history(newest)
-    query = "SELECT a.txid, p.body FROM payment_attempt a CROSS JOIN payment_record p ON p.id = a.payment"
-    if newest is None:
-        labels = transaction_labels(wallet.ledger, wallet.labels)
-        bodies = dict(wallet.book.rows(query))
-    else:
-        txids = [tx.txid for tx in transactions]
-        labels = {shown: transaction_label(wallet.ledger, shown) for shown in map(shown_txid, txids)}
-        bodies = dict(row for raw in txids for row in wallet.book.rows(f"{query} WHERE a.txid = ?", raw))
+    txids = [tx.txid for tx in transactions]
+    records = dict(payment_records(wallet.ledger, txids))
+    labels = history_labels(wallet.ledger, txids, records)
     entries = tuple(
         _with_payment(
             wallet,
-            bodies.get(tx.txid),
+            records.get(tx.txid),
             HistoryEntry(
                 txid=(txid := shown_txid(tx.txid)),
                 sats=tx.change_sats,
                 fee_sats=tx.fee_sats,
                 height=tx.height or None,
                 time=tx.at_s,
-                label=labels.get(txid, ""),
+                label=labels.get(tx.txid, ""),
                 reverted=tx.reverted,
                 payment=None,
                 unsent=txid in unsent,
@@ -214,11 +208,10 @@ def _with_channels(wallet: SyncedWallet, result: History, *, is_whole: bool) -> 
     return replace(result, entries=tuple(entries), lightning=lightning, channel_changes=tuple(changes))
 
 
-def _with_payment(wallet: SyncedWallet, body: bytes | None, entry: HistoryEntry) -> HistoryEntry:
-    if body is None:
+def _with_payment(wallet: SyncedWallet, record: PaymentRecord | None, entry: HistoryEntry) -> HistoryEntry:
+    if record is None:
         return entry
-    # The record was checked when it was indexed, and checking thousands again would be slow.
-    record, network = decode(body, PaymentRecord), wallet.book.wallet.network
+    network = wallet.book.wallet.network
     outputs = (OutputInfo(script_to_address(o.script, network), o.sats, o.name) for o in record.outputs)
     entry = replace(entry, payment=record.id.hex())
     return entry.paying(record.kind, next(outputs, None), len(record.outputs), record.note)

@@ -22,7 +22,7 @@ from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
 from cluster.protocol.requests.payment_stages import stage_of
-from taproot import RECEIVE, WalletPath, script_to_address
+from taproot import RECEIVE, OutPoint, WalletPath, script_to_address
 
 __all__ = ["RowMaker", "StoredTx"]
 
@@ -231,13 +231,14 @@ class RowMaker:
         return self._received(base, kind, coin)
 
     def _received(self, base: Row, kind: RowKind, coin: _Coin) -> Row:
-        outpoint, address = f"{base.txid}:{coin.vout}", self._own_address(coin)
+        outpoint, address = OutPoint(bytes.fromhex(base.txid)[::-1], coin.vout), self._own_address(coin)
+        [label] = self._labels.of_outputs({outpoint: address})
         return replace(
             base,
             kind=kind,
-            id=outpoint,
+            id=str(outpoint),
             key=key_of_address(self._book, coin.place) if coin.branch == RECEIVE else "",
-            name=self._labels.get("output", outpoint) or self._labels.get("addr", address),
+            name=label,
             address=address,
             sats=coin.sats,
         )

@@ -7,6 +7,7 @@ same output of the attempt that stands.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import ClassVar
 
 from assent._client.payment_state.ledger import Ledger
@@ -21,7 +22,6 @@ __all__ = [
     "move_output_labels",
     "payment_label",
     "standing_labels",
-    "transaction_label",
     "transaction_labels",
 ]
 
@@ -31,9 +31,9 @@ WHERE named.shown_txid = ? ORDER BY other.number
 """
 
 _PAYMENT_LABELS = """
-SELECT other.shown_txid, label.label
-FROM label CROSS JOIN payment_attempt named ON named.shown_txid = label.ref JOIN payment_attempt other USING (payment)
-WHERE label.kind = 'tx' AND label.label <> '' ORDER BY named.number
+SELECT asked.txid, label.label FROM payment_attempt asked CROSS JOIN payment_attempt other USING (payment)
+    CROSS JOIN label ON label.kind = 'tx' AND label.ref = other.shown_txid
+WHERE asked.txid IN ({}) AND label.label <> '' ORDER BY other.number
 """
 
 _LABELLED_WITH_SEVERAL_ATTEMPTS = """
@@ -68,25 +68,25 @@ def payment_label(labels: Labels, payment: Payment) -> str:
     return next(filter(None, newest_first), "")
 
 
-def transaction_label(ledger: Ledger, txid: str) -> str:
-    """Return what `transaction_labels` has for one txid, or ""."""
-    newest_first = reversed(attempt_txids(ledger, txid))
-    return next(filter(None, (ledger.labels.get("tx", sibling) for sibling in newest_first)), "")
-
-
-def transaction_labels(ledger: Ledger, labels: Labels) -> dict[str, str]:
-    """Return {txid: label}, in which every attempt of a labelled payment has the payment's label."""
-    return labels.of("tx") | dict(ledger.book.rows(_PAYMENT_LABELS))
+def transaction_labels(ledger: Ledger, txids: Collection[bytes]) -> dict[bytes, str]:
+    """Return the labels of those of these transactions that have one. Every attempt has its payment's label."""
+    if not ledger.labels.has_any():
+        return {}
+    named = {txid[::-1].hex(): txid for txid in txids}
+    own = {named[ref]: label for ref, label in ledger.labels.among("tx", named).items()}
+    return own | dict(ledger.book.rows_among(_PAYMENT_LABELS, txids))
 
 
 def standing_labels(ledger: Ledger, labels: Labels) -> dict[str, str]:
     """Return {txid: label}, in which a payment's label is only on its transaction that is or should be mined."""
-    by_txid = transaction_labels(ledger, labels)
+    by_txid = labels.of("tx")
     payment_ids = [payment_id for (payment_id,) in ledger.book.rows(_LABELLED_WITH_SEVERAL_ATTEMPTS)]
     state = ledger.state(*payment_ids)
     for payment in map(state.payments.__getitem__, payment_ids):
-        for txid in {attempt.txid for attempt in payment.attempts} - {_standing_txid(state, payment)}:
-            by_txid.pop(txid[::-1].hex(), None)
+        for attempt in payment.attempts:
+            by_txid.pop(attempt.txid[::-1].hex(), None)
+        if label := payment_label(labels, payment):
+            by_txid[_standing_txid(state, payment)[::-1].hex()] = label
     return by_txid
 
 

@@ -129,6 +129,17 @@ class TextNotStored(Event, frozen=True):
         return self.warning
 
 
+class LabelledCoinsLeft(Event, frozen=True):
+    """A payment from the coins with a label leaves some out. `sums` says why, as in "5_000sat is frozen"."""
+
+    level: ClassVar[Level] = Level.WARNING
+    sums: str
+
+    def describe(self) -> str:
+        """Return a warning that says which sums are not spent."""
+        return f"some coins with that label are left out: {self.sums}"
+
+
 class FundsLeft(Event, frozen=True):
     """A sweep leaves coins behind. `sums` describes them, such as "5_000sat frozen"."""
 

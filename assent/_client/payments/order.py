@@ -70,6 +70,7 @@ class Order:
     Attributes:
         reference: an invoice's payment hash, or the lockup script of a swap to refund.
         coins: spend exactly these UTXOs. By default they are selected.
+        coin_names: instead of `coins`, a comma-separated list of their labels, outpoints or beginnings of those.
         leaf: the recovery leaf to spend by; "" for the key path.
         offline: an air-gapped signer is needed, so the request stays valid for a round trip.
         again: pay a second time, although an equal payment was broadcast.
@@ -124,6 +125,7 @@ class Order:
     ignores_links: bool = False
     usual_life_ms: int = 0
     payee_texts: PayeeTexts | None = None
+    coin_names: str = ""
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -149,9 +151,14 @@ class Order:
         return self.key is not None and not (self.is_move or self.is_key_random or is_from_screen)
 
     @property
+    def chooses_coins(self) -> bool:
+        """True if the order does not leave its coins to the wallet."""
+        return bool(self.coins or self.coin_names)
+
+    @property
     def is_plain(self) -> bool:
         """True if the order pays amounts to addresses, and leaves the coins and the signers to the wallet."""
-        return self.kind is PaymentKind.PAY and not (self.coins or self.leaf or self.offline)
+        return self.kind is PaymentKind.PAY and not (self.chooses_coins or self.leaf or self.offline)
 
     @property
     def source_name(self) -> str:

@@ -62,7 +62,12 @@ class InvoiceOptions:
         """Read the options. Raise UsageError if some are for a channel, and others for a swap."""
         by_channel = via == Via.CHANNEL or max_fee is not None
         by_swap = bool(
-            via == Via.SWAP or provider or order.coins or order.fee.rate_kvb or order.replaces or order.intent
+            via == Via.SWAP
+            or provider
+            or order.chooses_coins
+            or order.fee.rate_kvb
+            or order.replaces
+            or order.intent
         )
         if by_channel and by_swap:
             raise UsageError(

@@ -130,7 +130,7 @@ def _check_options(service: ServiceConnection, order: Order, *, has_route: bool)
     """Raise ConfigError for an option that cannot be relayed to the first device."""
     if (
         has_route
-        or order.coins
+        or order.chooses_coins
         or order.leaf
         or order.offline
         or order.intent

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from sqlite3 import Connection
-from typing import Any, Protocol
+from typing import Protocol
 from unicodedata import normalize
 
 from cluster.io.presence import exists
@@ -15,7 +15,7 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import TRACE_SOURCES
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.own import LabelRecord
-from taproot import CHANGE, Coin, OutPoint, WalletPath, address_to_script, script_to_address
+from taproot import Coin, OutPoint, address_to_script, script_to_address
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
@@ -29,11 +29,6 @@ CREATE INDEX IF NOT EXISTS unrecorded_label_ref ON unrecorded_label (kind, ref);
 
 _UNRECORDED = "SELECT DISTINCT label.* FROM unrecorded_label CROSS JOIN label USING (kind, ref)"
 
-_SOURCE = """
-SELECT c.txid, c.vout, sats, branch, place FROM coin_source s CROSS JOIN coin c
-    ON c.txid = source_txid AND c.vout = source_vout WHERE s.txid = ? AND s.vout = ?
-"""
-
 _MARK_STALE = """
 INSERT OR IGNORE INTO stale_sources SELECT 1 FROM coin_source CROSS JOIN spend USING (txid, vout)
     WHERE txid = ? AND vout = ? AND ? <> EXISTS (SELECT 1 FROM label WHERE kind = 'output' AND ref = ? AND label <> '')
@@ -44,9 +39,6 @@ _State = tuple[str, bool | None]
 """A label, and whether a coin is spendable."""
 
 _UNSET: _State = ("", None)
-
-_VALUES_AT_ONCE = 5_000
-"""SQLite takes at most 32,766 values in one statement."""
 
 
 class LabelLog(Protocol):
@@ -148,17 +140,18 @@ class Labels:
 
     def were_lost(self) -> bool:
         """Return True if there are no labels, although the user has not removed them."""
-        if not self._has_any():
+        if not self.has_any():
             return exists(self.marker)
         self._mark()  # the marker may be missing, as after a failed write
         return False
 
-    def _has_any(self) -> bool:
+    def has_any(self) -> bool:
+        """Return True if anything has a label or is frozen."""
         return bool(self._database.rows("SELECT 1 FROM label LIMIT 1"))
 
     def _mark(self) -> None:
         with suppress(OSError):  # the marker serves only a warning
-            if not self._has_any():
+            if not self.has_any():
                 self.marker.unlink(missing_ok=True)
             elif not exists(self.marker):
                 self.marker.touch(0o600)
@@ -188,43 +181,30 @@ class Labels:
         rows = self._database.rows("SELECT label FROM label WHERE kind = ? AND ref = ?", kind, ref)
         return str(rows[0][0]) if rows else ""
 
+    def among(self, kind: str, refs: Collection[str]) -> dict[str, str]:
+        """Return {ref: label} for those of these addresses, outpoints or txids that have a label."""
+        query = "SELECT ref, label FROM label WHERE kind = ? AND label <> '' AND ref IN ({})"
+        return dict(self._database.rows_among(query, refs, kind))
+
+    def of_outputs(self, addresses: Mapping[OutPoint, str]) -> list[str]:
+        """Return the label of each of these outputs, or else that of its address, or else ""."""
+        outpoints = {str(point): address for point, address in addresses.items()}
+        of_output, of_address = self.among("output", outpoints), self.among("addr", set(addresses.values()))
+        return [of_output.get(point) or of_address.get(address, "") for point, address in outpoints.items()]
+
     def of_coins(self, coins: Sequence[Coin]) -> list[str]:
-        """Return each coin's label, or else that of its address, or else the one that change inherits, or else ""."""
-        if not coins or not self._has_any():
+        """Act as `of_outputs` on coins of the wallet."""
+        if not coins or not self.has_any():
             return [""] * len(coins)
-        labels = self._given_to(coins)
-        sources = {
-            place: Coin(OutPoint(txid, vout), sats, WalletPath(branch, index))
-            for place, coin in enumerate(coins)
-            if coin.path.branch == CHANGE and not labels[place]
-            for txid, vout, sats, branch, index in self._database.rows(
-                _SOURCE, coin.outpoint.txid, coin.outpoint.vout
-            )
-        }
-        for place, label in zip(sources, self._given_to(list(sources.values())), strict=True):
-            labels[place] = label
-        return labels
-
-    def _given_to(self, coins: Sequence[Coin]) -> list[str]:
-        network = self._database.wallet.network
-        addresses: dict[tuple[int, int], str | None] = {}
+        network, addresses = self._database.wallet.network, dict[tuple[int, int], str]()
+        query = "SELECT place, script FROM script WHERE branch = ? AND place IN ({})"
         for branch in {coin.path.branch for coin in coins}:
-            places = list({coin.path.index for coin in coins if coin.path.branch == branch})
-            rows = self._among("SELECT place, script FROM script WHERE branch = ? AND place", branch, places)
-            addresses |= {(branch, place): script_to_address(script, network) for place, script in rows}
-        outpoints = [str(coin.outpoint) for coin in coins]
-        query = "SELECT ref, label FROM label WHERE kind = ? AND ref"
-        of_output = dict(self._among(query, "output", outpoints))
-        of_address = dict(self._among(query, "addr", list(addresses.values())))
-        return [
-            of_output.get(outpoint) or of_address.get(addresses.get((coin.path.branch, coin.path.index)), "")
-            for coin, outpoint in zip(coins, outpoints, strict=True)
-        ]
-
-    def _among(self, query: str, first: object, values: Sequence[object]) -> Iterator[tuple[Any, Any]]:
-        for start in range(0, len(values), _VALUES_AT_ONCE):
-            part = values[start : start + _VALUES_AT_ONCE]
-            yield from self._database.rows(f"{query} IN ({', '.join('?' * len(part))})", first, *part)
+            places = {coin.path.index for coin in coins if coin.path.branch == branch}
+            for place, script in self._database.rows_among(query, places, branch):
+                addresses[branch, place] = script_to_address(script, network) or ""
+        paid = {coin.outpoint: addresses.get((coin.path.branch, coin.path.index), "") for coin in coins}
+        labels = dict(zip(paid, self.of_outputs(paid), strict=True))
+        return [labels[coin.outpoint] for coin in coins]
 
     def addresses_named(self, name: str) -> list[str]:
         """Return the addresses that have this label. The wallet's own count only if no payee has it."""

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from itertools import batched
 from pathlib import Path
 from typing import Any
 
 from chain.sqlite_wal import LOCK_WAIT_S, use_write_ahead_log
 from cluster.errors import StateError
 from cluster.io.storage.files import create_private
+
+_VALUES_AT_ONCE = 5_000
+"""SQLite takes at most 32,766 values in one statement."""
 
 
 class SqliteFile:
@@ -41,6 +45,11 @@ class SqliteFile:
     def rows(self, query: str, *values: object) -> list[tuple[Any, ...]]:
         """Run a query and return all its rows."""
         return self._db.execute(query, values).fetchall()
+
+    def rows_among(self, query: str, values: Iterable[object], *first: object) -> Iterator[Any]:
+        """Yield the rows of a query with `IN ({})` for any number of `values`. `first` fills the marks before it."""
+        for part in batched(values, _VALUES_AT_ONCE, strict=False):
+            yield from self.rows(query.format(", ".join("?" * len(part))), *first, *part)
 
     def scalar(self, query: str, *values: object) -> int:
         """Run a query that returns one integer."""

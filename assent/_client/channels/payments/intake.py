@@ -90,7 +90,7 @@ def repeated_payment(wallets: AllWallets, order: Order) -> Earlier | None:
 def check_new(wallets: AllWallets, order: Order) -> None:
     """Raise unless an order that repeats no payment may start one."""
     repeats_invoice = order.again and not order.source_name
-    if order.replaces is not None or order.coins or order.leaf or order.offline or repeats_invoice:
+    if order.replaces is not None or order.chooses_coins or order.leaf or order.offline or repeats_invoice:
         raise UsageError(
             "a payment through a channel has no coins or leaf, and replaces no payment",
             code="invalid-payment",

@@ -11,6 +11,7 @@ from assent._client.payment_state.intents import promised_coins
 from assent._client.payment_state.loop_outs import kept_coins
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
+from assent._client.payment_state.nearest_labels import coin_labels
 from assent._client.payment_state.refused_coins import Objection
 from assent._client.payments.repeats.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
@@ -77,7 +78,7 @@ class CoinSet:
     def labels_of(self, coins: Sequence[Coin]) -> list[str]:
         """Return the label of each coin. Each is read once, for all the drafts from this set."""
         unread = [coin for coin in coins if coin.outpoint not in self._labels]
-        labels = self.wallet.labels.of_coins(unread)
+        labels = coin_labels(self.wallet.ledger, unread)
         self._labels.update(zip((coin.outpoint for coin in unread), labels, strict=True))
         return [self._labels[coin.outpoint] for coin in coins]
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from assent._client.events import CoinsSpent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.nearest_labels import coin_labels
 from assent._client.payments.drafting.coins import Use, classify
 from assent._client.payments.drafting.intending import check_fits, intent_coin, named_coin
 from assent._client.payments.drafting.selection import Selector, unlocked_coins
@@ -183,7 +184,7 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
 def coins_spent(wallet: SyncedWallet, attempt: AttemptRecord) -> CoinsSpent:
     """Return the number and the labels of an attempt's coins, with the label of the largest coin first."""
     coins = by_amount(filter(None, (wallet.book.coin(OutPoint(*point)) for point in attempt.inputs)))
-    labels = dict.fromkeys(filter(None, wallet.labels.of_coins(coins[::-1])))
+    labels = dict.fromkeys(filter(None, coin_labels(wallet.ledger, coins[::-1])))
     return CoinsSpent(len(attempt.inputs), tuple(labels))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from msgspec import structs
@@ -21,11 +22,13 @@ from assent._client.payments.drafting.drafting import (
     selector_for,
 )
 from assent._client.payments.drafting.intending import expiry_notices, outdates, verified_intent
+from assent._client.payments.drafting.named_coins import choose_named, names_exactly
 from assent._client.payments.drafting.selection import Selector
 from assent._client.payments.errors import already_paid
 from assent._client.payments.events import (
     AttemptSuperseded,
     FundsLeft,
+    LabelledCoinsLeft,
     LinkForgotten,
     PaymentResumed,
     TermsIgnored,
@@ -47,7 +50,7 @@ from assent._client.payments.repeats.repeats import Repeat, was_broadcast
 from assent._client.payments.wording import shown_txid
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event
-from cluster.errors import ChainError
+from cluster.errors import ChainError, UsageError
 from cluster.protocol.records.payments import AttemptRecord, PaymentKind, Role
 from taproot import OutPoint
 from taproot.build import DUST_SATS
@@ -112,6 +115,11 @@ class PaymentPlanner:
     def _has_coins_to_move(self, state: PaymentState) -> bool:
         if self.order.coins:  # they may be reserved or frozen, which the plan then resolves or reports
             return any(held.coin.outpoint in self.order.coins for held in self.wallet.book.coins())
+        if self.order.coin_names:
+            with suppress(UsageError):
+                named, _ = choose_named(self.order.coin_names, classify(self.wallet, state))
+                return any(held.coin.outpoint in named for held in self.wallet.book.coins())
+            return False
         available = classify(self.wallet, state).available
         amounts = [held.coin.amount_sats for held in available.values()]
         if self.order.kind is PaymentKind.CONSOLIDATE:
@@ -183,10 +191,24 @@ class PaymentPlanner:
         return replace(plan, followed=newest.record, attempt=uninstructed(newest, self.order.fee.rate_kvb))
 
     def _differs(self, payment: Payment, attempt: Attempt) -> bool:
-        order = self.order
-        has_other_coins = bool(order.coins) and order.coins != attempt.inputs
-        has_other_rate = not payment.has_rate(attempt, order.fee.rate_kvb)
-        return has_other_rate or has_other_coins or order.leaf != attempt.record.leaf
+        has_other_rate = not payment.has_rate(attempt, self.order.fee.rate_kvb)
+        return has_other_rate or self._has_other_coins(attempt) or self.order.leaf != attempt.record.leaf
+
+    def _has_other_coins(self, attempt: Attempt) -> bool:
+        """Return True if the order rules out an attempt's inputs. Further coins that have its label by now do not."""
+        if names := self.order.coin_names:
+            return not (attempt.record.has_chosen_coins and names_exactly(names, self.wallet, attempt.inputs))
+        return bool(self.order.coins) and self.order.coins != attempt.inputs
+
+    def _with_named_coins(
+        self, state: PaymentState, terms: AttemptTerms, line: Payment | None
+    ) -> tuple[AttemptTerms, list[Event]]:
+        """Add the coins that the order names, unless the terms keep an earlier attempt's. Those of `line` are free."""
+        if terms.coins or not self.order.coin_names:
+            return terms, []
+        released = [line] if line is not None and state.status(line) in OPEN else []
+        coins, left = choose_named(self.order.coin_names, classify(self.wallet, state, released))
+        return replace(terms, coins=coins), [LabelledCoinsLeft(left)] if left else []
 
     def _is_bad(self, payment: Payment, attempt: Attempt) -> bool:
         record = attempt.record
@@ -197,7 +219,8 @@ class PaymentPlanner:
         order, offline, coins = self.order, self.order.offline, self.order.coins
         if superseded is not None:
             offline |= superseded.record.offline
-            coins = coins or (superseded.inputs if superseded.record.has_chosen_coins else coins)
+            if superseded.record.has_chosen_coins and not self._has_other_coins(superseded):
+                coins = superseded.inputs
         if superseded is not None and order.fee.rate_kvb is None:
             self._rate_kvb = superseded.record.rate_kvb
         elif self._rate_kvb is None:
@@ -222,6 +245,7 @@ class PaymentPlanner:
     ) -> Plan:
         """Add a transaction to `plan` that conflicts with the attempts of `line` and of the payments it replaces."""
         wallet, payment = self.wallet, plan.payment
+        terms, left_out = self._with_named_coins(state, terms, line)
         own = [] if plan.is_new or line is None else [line]
         displaced = displaced_by(state, terms.coins, own)
         guards = [] if line is None else state.guards(line, same_bill=payment.is_named_retry)
@@ -234,7 +258,7 @@ class PaymentPlanner:
         if kept is None or kept.payments != (payment.id,) or not _still_fits(selector, kept, guards):
             draft = draft_payment(selector, payment, terms, guards, self.order.merging)
             kept = record_of(wallet, payment.id, wallet.psbt_of(draft), terms)
-        notices: list[Event] = [*plan.notices, *ancestor_notices(state, kept)]
+        notices: list[Event] = [*plan.notices, *left_out, *ancestor_notices(state, kept)]
         if terms.intent is not None and terms.life_ms is not None:
             notices += expiry_notices(terms.intent, terms.deadline_ms)
         if (
