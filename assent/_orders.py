@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from assent._calls import check_type
 from assent._client.channels.payments.choosing import Via
+from assent._client.parsing.link_texts import link_note, link_warnings
 from assent._client.parsing.payees import listed_payees
 from assent._client.parsing.values import rate_kvb
 from assent._client.payments.commands.intents import decode_intent
@@ -16,7 +17,6 @@ from assent._client.payments.order import Intending, Order
 from assent._client.payments.planning.unstored import reading_bill
 from assent._client.payments.repeats.repeats import exact_id
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.inputs.link_texts import link_note, link_warnings
 from cluster.protocol.records.payments import PaymentKind
 
 __all__ = [

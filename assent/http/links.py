@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from assent._client.parsing.link_texts import link_note, link_warnings
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.other_half import check_before_queueing
 from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, PaymentRequest, PreviewRequest
 from assent.http.client_access import ClientAccess, party_of
 from assent.http.orders import invoice_order, payment_order
-from cluster.protocol.inputs.link_texts import link_note, link_warnings
 from cluster.protocol.records.tokens import TokenRecord
 from taproot.uri import is_link
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from assent._client.channels.payments.intake import invoice_of
 from assent._client.channels.payments.orders import channel_order
+from assent._client.parsing.link_texts import link_note
 from assent._client.parsing.payees import Payee, listed_payees
 from assent._client.parsing.values import rate_kvb
 from assent._client.payments.commands.intents import decode_intent
@@ -15,7 +16,6 @@ from assent._client.payments.order import Intending, Order
 from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
 from cluster.errors import UsageError
-from cluster.protocol.inputs.link_texts import link_note
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.records.tokens import TokenRecord
 

@@ -7,10 +7,10 @@ import time
 import pytest
 from btclib_wallet.bolt11 import Bolt11Invoice
 
+from assent._client.parsing.link_texts import link_note, link_warnings
 from assent._client.parsing.payees import uploaded_payees
 from cluster.io.settings.payee_files import parse_payees
 from cluster.io.walletdb.bip329 import LabelFile
-from cluster.protocol.inputs.link_texts import link_note, link_warnings
 from taproot import Network
 
 NET = Network.REGTEST

@@ -3,13 +3,13 @@
 
 import pytest
 from worlds.btcd import MINER
-from worlds.homely import SECRET
 from worlds.paper_money import Pocket, a_home
 
 import assent
 
 LINK = f"bitcoin:{MINER}?amount=0.0003&message=Order%2012&pj=https://example.com"
 FEE = ("--fee", "2sat/vB")
+SECRET = "correct horse"
 
 
 @pytest.fixture(scope="module")

@@ -10,11 +10,11 @@ from pathlib import Path
 
 from assent._client.parsing.batch_columns import BITCOIN_NAME, OTHER_CURRENCY, Columns, split_unit
 from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
+from assent._client.parsing.link_texts import payee_warnings
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import read_destination
-from cluster.protocol.inputs.link_texts import payee_warnings
 from cluster.protocol.inputs.sources import linked_source
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table, read_table, words_of

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from assent._client.parsing.link_texts import link_note, payee_warnings
 from assent._client.parsing.payees import PayeeList
 from assent._client.payments.order import Order
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line
-from cluster.protocol.inputs.link_texts import link_note, payee_warnings
 from taproot import Network
 from taproot.uri import is_link
 
