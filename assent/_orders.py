@@ -26,6 +26,7 @@ __all__ = [
     "fee_of",
     "intending_of",
     "order_of",
+    "unused_texts",
     "way_of",
     "with_link_texts",
 ]
@@ -108,7 +109,13 @@ def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
 
 def with_link_texts(order: Order, wallet: SyncedWallet, payees: Sequence[tuple[str, str]]) -> Order:
     """Return the order with the note that its link gives it, and warn of what is lost of these texts and names."""
-    note, network = link_note([to for to, _ in payees], order.note), wallet.book.wallet.network
-    for warning in link_warnings(payees, note, network, by_lightning=order.kind is PaymentKind.INVOICE):
+    order = replace(order, note=link_note([to for to, _ in payees], order.note))
+    for warning in unused_texts(order, wallet, payees):
         wallet.progress(TextNotStored(warning))
-    return replace(order, note=note)
+    return order
+
+
+def unused_texts(order: Order, wallet: SyncedWallet, payees: Sequence[tuple[str, str]]) -> tuple[str, ...]:
+    """Return a warning for each part of these texts and names that the order neither uses nor stores."""
+    network, by_lightning = wallet.book.wallet.network, order.kind is PaymentKind.INVOICE
+    return tuple(link_warnings(payees, order.note, network, by_lightning=by_lightning))

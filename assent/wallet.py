@@ -8,6 +8,8 @@ from contextlib import closing
 from dataclasses import replace
 from typing import NoReturn, Self, TextIO
 
+from msgspec import structs
+
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate
 from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.books import holdings
@@ -62,6 +64,7 @@ from assent._orders import (
     fee_of,
     intending_of,
     order_of,
+    unused_texts,
     way_of,
     with_link_texts,
 )
@@ -378,7 +381,9 @@ class Wallet(WalletAccess):
             order = Order(
                 PaymentKind.PAY, fee=wanted_fee, key=os.urandom(16).hex(), intent=intending_of(intent)
             )
-            return preview_order(command, completed(order, command.wallet, listed))
+            order = completed(order, command.wallet, listed)
+            warnings = unused_texts(order, command.wallet, [(to, name) for to, _, name in listed])
+            return structs.replace(preview_order(command, order), warnings=warnings)
 
     def pay(
         self,

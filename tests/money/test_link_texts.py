@@ -41,7 +41,11 @@ def test_the_message_of_one_of_two_payees_is_only_shown(pocket):
     assert "Order 12" in pocket.said
 
 
-def test_python_books_the_message_and_logs_the_rest(pocket, caplog):
-    wallet = assent.Wallet.open("client", passphrase=SECRET)
+def test_python_books_the_message_and_warns_of_the_rest(pocket):
+    events = []
+    wallet = assent.Wallet.open("client", passphrase=SECRET, progress=events.append)
+    [warning] = wallet.preview(LINK, fee="2sat/vB").warnings
+    assert "`pj`" in warning
+    events.clear()
     assert wallet.pay(LINK, key="python", fee="2sat/vB").payment.note == "Order 12"
-    assert "`pj`" in caplog.text
+    assert warning in [event.describe() for event in events]

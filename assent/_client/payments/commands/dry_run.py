@@ -21,7 +21,7 @@ class Preview(Struct, frozen=True):
 
     `trouble` is the error message if the nodes could not be asked, and is otherwise empty. `refused` means
     that so many would refuse that the others cannot sign. `labels` has the different labels of the coins.
-    The HTTP API fills `warnings` with the unused parts of links, which the Python API logs.
+    For a program, `warnings` names what its payees' links say that would be neither used nor stored.
     """
 
     coins: tuple[str, ...]
