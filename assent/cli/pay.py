@@ -15,11 +15,10 @@ import click
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.fallback import refusal_of
 from assent._client.parsing.payees import PayeeList, read_payees
-from assent._client.parsing.values import duration_s
+from assent._client.parsing.values import duration_s, whole_outpoints
 from assent._client.paying import pay_order, preview_order
 from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.commands.command import PaymentCommand
-from assent._client.payments.drafting.named_coins import whole_outpoints
 from assent._client.payments.order import Order
 from assent._client.payments.planning.unstored import invoice_bill, reading_bill
 from assent._client.payments.results.results import PaymentInfo
@@ -27,9 +26,8 @@ from assent._client.signing.forbidden import name_row
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, choose_half, pay_over_lightning
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
-from assent.cli.money.link_texts import warn_of_links, with_link_note
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
-from assent.cli.money.payee_texts import showing_delivered
+from assent.cli.money.payee_texts import showing_delivered, warn_of_links, with_link_note
 from assent.cli.money.paying import approving_here, paying, read_with_names, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.one_passphrase import OnePassphrase

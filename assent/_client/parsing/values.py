@@ -6,6 +6,7 @@ Each function raises UsageError for invalid text. Its `option` argument names th
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats
@@ -21,6 +22,7 @@ __all__ = [
     "intended_payment",
     "rate_kvb",
     "script_of",
+    "whole_outpoints",
 ]
 
 
@@ -58,6 +60,13 @@ def coin_of(text: str, option: str) -> OutPoint:
     if match is None or int(match[2]) > 0xFFFFFFFF:
         raise UsageError(f"{option}: invalid outpoint; write a coin as TXID:INDEX", code="invalid-outpoint")
     return OutPoint(bytes.fromhex(match[1])[::-1], int(match[2]))
+
+
+def whole_outpoints(text: str) -> frozenset[OutPoint] | None:
+    """Return the coins of a comma-separated list of `TXID:INDEX`, or None if it has anything else."""
+    with suppress(UsageError):
+        return frozenset(coin_of(name.strip(), "--coins") for name in text.split(",") if name.strip())
+    return None
 
 
 def rescue_coordinator_of(text: str, roster: Roster, option: str) -> CoordinatorEntry:

@@ -22,9 +22,8 @@ from assent._client.relayed.connection import OwnerProof, RelayError, ServiceCon
 from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import fetch_report, newest_signed, withdrawal_receipts
 from assent.cli.call import Call
-from assent.cli.money.link_texts import warn_of_links, with_link_note
 from assent.cli.money.over_lightning import check_options, print_quote
-from assent.cli.money.payee_texts import receipt_text, showing_delivered
+from assent.cli.money.payee_texts import receipt_text, showing_delivered, warn_of_links, with_link_note
 from assent.cli.money.paying import approving_here, is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
 from assent.cli.owner import owner_signer

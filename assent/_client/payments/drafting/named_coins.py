@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
 from unicodedata import normalize
 
-from assent._client.parsing.values import coin_of
+from assent._client.parsing.values import whole_outpoints
 from assent._client.payment_state.nearest_labels import coin_labels
 from assent._client.payments.drafting.coins import CoinSet, Use
 from assent._client.syncing.state import SyncedWallet
@@ -16,7 +15,7 @@ from cluster.errors import UsageError
 from policy.profile.wording import sats, shown
 from taproot import MAX_INPUTS, Coin, OutPoint
 
-__all__ = ["choose_named", "names_exactly", "whole_outpoints"]
+__all__ = ["choose_named", "names_exactly"]
 
 _LEAST_DIGITS = 6
 """With fewer, a mistyped label such as `2027` would too often be the beginning of some txid."""
@@ -27,13 +26,6 @@ _MOST_COMMAS = 20
 """The most commas of a label that stands in a list with other names."""
 
 _WHY_LEFT = {Use.FROZEN: "frozen", Use.RESERVED: "reserved", Use.UNCONFIRMED: "waiting for confirmations"}
-
-
-def whole_outpoints(text: str) -> frozenset[OutPoint] | None:
-    """Return the coins of a comma-separated list of `TXID:INDEX`, or None if it has anything else."""
-    with suppress(UsageError):
-        return frozenset(coin_of(name.strip(), "--coins") for name in text.split(",") if name.strip())
-    return None
 
 
 def choose_named(text: str, coins: CoinSet) -> tuple[frozenset[OutPoint], str]:

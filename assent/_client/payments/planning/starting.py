@@ -22,7 +22,6 @@ from assent._client.payments.drafting.drafting import (
     selector_for,
 )
 from assent._client.payments.drafting.intending import expiry_notices, outdates, verified_intent
-from assent._client.payments.drafting.named_coins import choose_named, names_exactly
 from assent._client.payments.drafting.selection import Selector
 from assent._client.payments.errors import already_paid
 from assent._client.payments.events import (
@@ -116,6 +115,8 @@ class PaymentPlanner:
         if self.order.coins:  # they may be reserved or frozen, which the plan then resolves or reports
             return any(held.coin.outpoint in self.order.coins for held in self.wallet.book.coins())
         if self.order.coin_names:
+            from assent._client.payments.drafting.named_coins import choose_named  # few orders name coins
+
             with suppress(UsageError):
                 named, _ = choose_named(self.order.coin_names, classify(self.wallet, state))
                 return any(held.coin.outpoint in named for held in self.wallet.book.coins())
@@ -197,6 +198,8 @@ class PaymentPlanner:
     def _has_other_coins(self, attempt: Attempt) -> bool:
         """Return True if the order rules out an attempt's inputs. Further coins that have its label by now do not."""
         if names := self.order.coin_names:
+            from assent._client.payments.drafting.named_coins import names_exactly
+
             return not (attempt.record.has_chosen_coins and names_exactly(names, self.wallet, attempt.inputs))
         return bool(self.order.coins) and self.order.coins != attempt.inputs
 
@@ -206,6 +209,8 @@ class PaymentPlanner:
         """Add the coins that the order names, unless the terms keep an earlier attempt's. Those of `line` are free."""
         if terms.coins or not self.order.coin_names:
             return terms, []
+        from assent._client.payments.drafting.named_coins import choose_named
+
         released = [line] if line is not None and state.status(line) in OPEN else []
         coins, left = choose_named(self.order.coin_names, classify(self.wallet, state, released))
         return replace(terms, coins=coins), [LabelledCoinsLeft(left)] if left else []
