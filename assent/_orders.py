@@ -8,7 +8,7 @@ from dataclasses import replace
 from assent._calls import check_type
 from assent._client.channels.payments.choosing import Via
 from assent._client.parsing.link_texts import link_note, link_warnings
-from assent._client.parsing.payees import listed_payees
+from assent._client.parsing.payees import listed_payees, with_new_addresses
 from assent._client.parsing.values import rate_kvb
 from assent._client.payments.commands.intents import decode_intent
 from assent._client.payments.events import TextNotStored
@@ -25,6 +25,7 @@ __all__ = [
     "completed",
     "fee_of",
     "intending_of",
+    "names_of",
     "order_of",
     "unused_texts",
     "way_of",
@@ -57,6 +58,15 @@ def check_payees(to: Payees, sats: int | None) -> _Listed:
         check_type(int, sats=amount_sats)
         listed.append((address, amount_sats, name))
     return listed
+
+
+def names_of(new_address: str | Sequence[str]) -> Sequence[str]:
+    """Return one or several payees' names as a list. Only their types are checked."""
+    check_type((str, list, tuple), new_address=new_address)
+    names = [new_address] if isinstance(new_address, str) else new_address
+    for name in names:
+        check_type(str, new_address=name)
+    return names
 
 
 def fee_of(fee: str, within: int) -> Fee:
@@ -98,10 +108,11 @@ def way_of(via: Via | None, provider: str, max_fee_msat: int | None) -> Via | No
     return next(iter(ways), None)
 
 
-def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
+def completed(order: Order, wallet: SyncedWallet, listed: _Listed, new_address: Sequence[str]) -> Order:
     """Return the order with its outputs, and with the id of the payment that it replaces."""
     with reading_bill(order, (to for to, _, _ in listed)):
         payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
+        payees = with_new_addresses(payees, new_address)
         replaces = None if order.replaces is None else exact_id(wallet.ledger, order.replaces)
         order = with_link_texts(order, wallet, [(to, name) for to, _, name in listed])
         return replace(order.paying(payees), replaces=replaces)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing
 from dataclasses import replace
 from typing import NoReturn, Self, TextIO
@@ -63,6 +63,7 @@ from assent._orders import (
     completed,
     fee_of,
     intending_of,
+    names_of,
     order_of,
     unused_texts,
     way_of,
@@ -373,15 +374,17 @@ class Wallet(WalletAccess):
         fee: str = "",
         within: int = 6,
         intent: str | None = None,
+        new_address: str | Sequence[str] = (),
     ) -> Preview:
         """Return the coins and the fee of a new payment, and how each node would decide. Nothing is stored."""
+        moved = names_of(new_address)
         listed, wanted_fee = check_payees(to, sats), fee_of(fee, within)
         with self._paying() as command:
             # With a new key, the order is no repeat of an equal payment.
             order = Order(
                 PaymentKind.PAY, fee=wanted_fee, key=os.urandom(16).hex(), intent=intending_of(intent)
             )
-            order = completed(order, command.wallet, listed)
+            order = completed(order, command.wallet, listed, moved)
             warnings = unused_texts(order, command.wallet, [(to, name) for to, _, name in listed])
             return structs.replace(preview_order(command, order), warnings=warnings)
 
@@ -399,6 +402,7 @@ class Wallet(WalletAccess):
         intent: str | None = None,
         sign_intent: bool = False,
         wait_s: float = 0,
+        new_address: str | Sequence[str] = (),
     ) -> PaymentResult:
         """Pay one or many payees in one transaction, once for this `key`, and return when it is broadcast.
 
@@ -407,12 +411,14 @@ class Wallet(WalletAccess):
         it, as do the other calls that spend coins. `queue` does not wait for coins.
         The payment waits for `expires_s` seconds: by default a day, and at most a week.
         If the policies demand an intent, give the text of its file as `intent`, or have this client `sign_intent`.
+        A listed payee's name on another address raises UsageError (`payee-name-taken`), unless `new_address` has it.
         """
+        moved = names_of(new_address)
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces, expires_s)
         order = replace(order, intent=intending_of(intent, signs=sign_intent))
         self._prepare()
         with self._paying(wait_s, key=key) as command:
-            return pay_order(command, completed(order, command.wallet, listed), until_confirmed=False)
+            return pay_order(command, completed(order, command.wallet, listed, moved), until_confirmed=False)
 
     def queue(
         self,
@@ -427,6 +433,7 @@ class Wallet(WalletAccess):
         replaces: str | None = None,
         expires_s: int | None = None,
         intent: str | None = None,
+        new_address: str | Sequence[str] = (),
     ) -> PaymentInfo:
         """Store a payment for the running wallet service, once for this `key`, and return before it is drafted.
 
@@ -435,11 +442,12 @@ class Wallet(WalletAccess):
         not batched.
         """
         check_type(bool, batch=batch)
+        moved = names_of(new_address)
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces, expires_s)
         order = replace(order, intent=intending_of(intent))
         self._prepare()
         with self._paying(key=key) as command:
-            return queue_payment(command, completed(order, command.wallet, listed), batch=batch)
+            return queue_payment(command, completed(order, command.wallet, listed, moved), batch=batch)
 
     def pay_invoice(
         self,

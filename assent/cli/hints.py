@@ -5,7 +5,9 @@ The errors themselves mention no options, because front ends other than the comm
 
 from __future__ import annotations
 
-from cluster.errors import ClusterError
+import shlex
+
+from cluster.errors import ClusterError, one_line
 
 __all__ = ["hint_at_fee_option", "with_hint"]
 
@@ -55,6 +57,8 @@ def with_hint(error: ClusterError) -> str:
         hint = None
     if hint == _FEE:
         hint = _FEE.replace("--fee", str(error.facts.get("fee_option", "--fee")))
+    if name := error.facts.get("listed_name"):
+        hint = f"if its address has changed, pay with --new-address {shlex.quote(one_line(str(name)))}"
     if (stopped := error.facts.get("retry_replaces")) and "--replaces" not in str(error):
         hint = f"its key keeps this result, so to ask again give a new --key and --replaces {stopped}"
     return f"{error}; {hint}" if hint else str(error)

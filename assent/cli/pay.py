@@ -14,7 +14,7 @@ import click
 
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.fallback import refusal_of
-from assent._client.parsing.payees import PayeeList, read_payees
+from assent._client.parsing.payees import PayeeList, read_payees, with_new_addresses
 from assent._client.parsing.values import duration_s, whole_outpoints
 from assent._client.paying import pay_order, preview_order
 from assent._client.payment_state.sources import was_payee_name
@@ -63,6 +63,7 @@ class _Typed:
     queue: bool
     dry_run: bool
     again: bool
+    new_address: tuple[str, ...]
     ignore_link: bool
     key: str | None
     note: str
@@ -89,7 +90,8 @@ class _Typed:
         """Parse the payees."""
         read = partial(read_payees, batch=self.batch, everything=self.everything)
         is_invoice = bool(self.provider or self.via) or self.max_fee is not None
-        return read(self.payees, network, labels, prefer_invoice=is_invoice)
+        asked = read(self.payees, network, labels, prefer_invoice=is_invoice)
+        return replace(asked, payees=with_new_addresses(asked.payees, self.new_address))
 
 
 @click.command()
@@ -164,6 +166,12 @@ class _Typed:
     "--again",
     is_flag=True,
     help="Pay again, although a payment with the same payees and amounts was already sent.",
+)
+@click.option(
+    "--new-address",
+    multiple=True,
+    metavar="NAME",
+    help="Say that this listed payee has changed its address to the one that you pay. Every approver sees both.",
 )
 @click.option(
     "--ignore-link",

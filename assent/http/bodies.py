@@ -83,6 +83,7 @@ class OutputRequest(_Strict, frozen=True):
     address: Annotated[str, Meta(min_length=1, max_length=4096)]
     sats: Annotated[int, Meta(ge=1, le=MAX_MONEY_SATS)]
     name: _Name = ""
+    new_address: bool = False
 
 
 _Outputs = Annotated[tuple[OutputRequest, ...], Meta(min_length=1, max_length=MAX_PAYEES)]

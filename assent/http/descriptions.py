@@ -271,6 +271,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "address": "An address of the wallet's network, or a `bitcoin:` link whose amount, if any, equals `sats`.",
         "sats": "The amount, which must not be dust. The wallet pays the fee on top.",
         "name": "Shown to the approvers, marked as unverified.",
+        "new_address": "True if the listed payee `name` has changed its address to this one. Otherwise its name "
+        "on another address is refused.",
     },
     "PaymentInfo": {
         "": "A payment.",

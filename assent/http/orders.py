@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 
 from assent._client.channels.payments.intake import invoice_of
 from assent._client.channels.payments.orders import channel_order
@@ -80,4 +81,7 @@ def fee_of(fee_rate: float | None, within: int | None = None) -> Fee:
 
 def _payees(wallet: SyncedWallet, outputs: Sequence[OutputRequest]) -> tuple[Payee, ...]:
     given = [(output.address, output.sats, output.name) for output in outputs]
-    return listed_payees(given, wallet.book.wallet.network, wallet.labels)
+    payees = listed_payees(given, wallet.book.wallet.network, wallet.labels)
+    return tuple(
+        replace(payee, new_address=output.new_address) for payee, output in zip(payees, outputs, strict=True)
+    )

@@ -23,7 +23,7 @@ from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
 from assent._client.payments.planning.plan import Plan, StalePlan, commit
 from assent._client.payments.planning.replacing import ReplacementPlanner
-from assent._client.payments.planning.screening import screen_plan
+from assent._client.payments.planning.screening import screen_names, screen_plan
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.repeats.repeats import find_named
 from assent._client.payments.results.results import PaymentInfo
@@ -101,6 +101,8 @@ class DeviceInstructions:
             ).resend_all()  # coin selection needs to know which change exists
             plan = planner()
             _check_permitted(wallet, device, plan)
+        if plan.is_new:
+            screen_names(wallet, plan.payment)
         is_over = plan.was_broadcast or (match is not None and match.stop is not None)
         return self._offer(wallet, device, _Draft(plan, wish, planner.order), has_transaction=not is_over)
 
@@ -282,7 +284,12 @@ def _planner_for(
     order = replace(order, usual_life_ms=(wish.days or 0) * _DAY_MS).paying(
         [
             ParsedPayee(
-                to.script, 0 if wish.everything else p.sats, p.name, to.invoice, linked_source(p.to, network)
+                to.script,
+                0 if wish.everything else p.sats,
+                p.name,
+                to.invoice,
+                linked_source(p.to, network),
+                p.new_address,
             )
             for p, to in places
         ]

@@ -170,6 +170,35 @@ def test_a_client_without_a_node_refuses_a_moved_name_until_its_label_is_cleared
     assert moved("pay", ACME, "7_000sat", *FEE)["outcome"] == "paid"
 
 
+@pytest.mark.parametrize("name", ["acme", "A C M E", "\u0430cme"])
+def test_a_listed_name_on_another_address_is_paid_only_once_the_address_is_said_to_be_new(moved, name):
+    Path("bills.csv").write_text(
+        f"name,address,amount\n{name},{address(7)},6000sat\nbob,{address(8)},7000sat\n"
+    )
+    pay = ("pay", "--batch", "bills.csv", *FEE)
+    for more in ([], ["--new-address", "bob"]):
+        error = moved(*pay, *more, fails=2)["error"]
+        assert error["code"] == "payee-name-taken"
+        assert all(part in error["text"] for part in (OTHER, address(7), "--new-address acme"))
+    assert moved(*pay, "--new-address", "acne", fails=2)["error"]["code"] == "unknown-payee"
+    assert len(moved.payments()) == 1
+    assert moved(*pay, "--new-address", "acme")["outcome"] == "paid"
+
+
+def test_python_and_another_device_can_say_that_an_address_is_new(moved):
+    with Wallet.open("client", passphrase="correct horse") as wallet:
+        paid = wallet.pay([(ACME, 6_000, "acme")], key="next", fee="2sat/vB", new_address="acme")
+    assert paid.outcome == "paid"
+    from_another_device(moved, Payee(address(7), 6_000, "Acme", new_address=True))
+    assert len(moved.payments()) == 3
+
+
+def test_the_nodes_refuse_a_listed_name_that_the_client_has_let_through(moved, monkeypatch):
+    monkeypatch.setattr("assent._client.payments.planning.screening.check_at_cluster", lambda *_, **__: None)
+    error = moved("pay", f"bitcoin:{address(7)}?label=acme", "6_000sat", *FEE, fails=4)["error"]
+    assert "payee-name-listed" in error["text"] and "--new-address" in error["text"]
+
+
 def test_no_intent_is_signed_for_a_moved_name(moved):
     error = moved("intent", "make", "acme", "6_000sat", "--out", "bill", *PASS, fails=2)["error"]
     assert error["code"] == "payee-name-taken" and not Path("bill").exists()

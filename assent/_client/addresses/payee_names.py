@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
+from assent._client.payments.order import Order
 from assent._client.session import ClientSession
 from assent.node import Node
 from cluster.devices.client import Client
@@ -18,14 +19,18 @@ from cluster.io.walletdb.labels import Labels
 from cluster.process.device_connection import now
 from cluster.protocol.board.payee_book import PayeeBook
 from cluster.protocol.board.payee_names import added_names
+from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.inputs.proposed_payees import check_name
 from cluster.protocol.inputs.text import name_key
+from cluster.protocol.records.payments import PaymentRecord
 from cluster.protocol.wallets.charter import Charter
 from policy.profile.wording import shown
+from taproot import Network, script_to_address
 
 __all__ = [
     "check_at_cluster",
-    "check_names",
+    "check_at_own_node",
+    "claimed",
     "labelled",
     "learn_from_cluster",
     "learn_from_own_node",
@@ -85,10 +90,24 @@ def labelled(labels: Labels, typed: Sequence[str]) -> list[tuple[str, str]]:
     return [(text, address) for text in typed for address in labels.addresses_named(text)]
 
 
-def check_names(datadir: DataDir, charter: Charter, labels: Labels, typed: Sequence[str]) -> None:
-    """Act as `check_at_cluster` for the labels in `typed`, but ask this device's node, which needs no passphrase."""
-    if named := labelled(labels, typed):
-        _check(named, _names_at_own_node(datadir, charter), labels, is_local=True)
+def claimed(payment: Order | PaymentRecord, network: Network) -> list[tuple[str, str]]:
+    """Return the name and the address of each named payee, unless the requester says that its address is new."""
+    moved = set(payment.new_addresses)
+    named = (output for output in payment.outputs if output.name and output.script not in moved)
+    return [(output.name, script_to_address(output.script, network) or "") for output in named]
+
+
+def check_at_own_node(
+    datadir: DataDir,
+    charter: Charter,
+    labels: Labels,
+    named: Sequence[tuple[str, str]],
+    *,
+    is_local: bool = True,
+) -> None:
+    """Act as `check_at_cluster`, but ask this device's node, which needs no passphrase."""
+    if named:
+        _check(named, _names_at_own_node(datadir, charter), labels, is_local=is_local)
 
 
 def check_at_cluster(
@@ -112,21 +131,21 @@ def check_at_cluster(
 def _check(
     named: Sequence[tuple[str, str]], names: Mapping[str, str], labels: Labels, *, is_local: bool
 ) -> None:
-    addresses = {name_key(name): address for address, name in names.items()}
-    for name, old in named:
-        new = addresses.get(name_key(name))
-        if new is None or name_key(names.get(old, "")) == name_key(name) or labels.is_own(old):
+    addresses = {name_looks(name): address for address, name in names.items()}
+    for name, paid in named:
+        listed = addresses.get(name_looks(name))
+        if listed is None or name_looks(names.get(paid, "")) == name_looks(name) or labels.is_own(paid):
             continue
         # A hostile coordinator can show outdated reports, so the error must not vouch for the other address.
-        advice = "ask the payee before you pay that address, or use another name"
-        if is_local and old in labels.addresses_named(name):
-            advice = (
-                f'ask the payee before you pay that address; then run `assent label {shown(old, 100)} ""`'
-            )
-        raise UsageError(
-            f"the nodes' payee {shown(name, 100)} is not {shown(old, 100)} but {new}; {advice}",
+        advice = "ask the payee which is right"
+        if is_local and paid in labels.addresses_named(name):
+            advice += f', and run `assent label {shown(paid, 100)} ""` if it is the listed one'
+        error = UsageError(
+            f"the listed payee {shown(names[listed], 100)} has {listed}, not {shown(paid, 100)}; {advice}",
             code="payee-name-taken",
         )
+        error.facts["listed_name"] = names[listed]
+        raise error
 
 
 def _own_node(datadir: DataDir) -> Node:

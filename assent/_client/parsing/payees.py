@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import accumulate
 from pathlib import Path
 
@@ -23,6 +23,7 @@ from cluster.protocol.inputs.destinations import (
     payee_name,
     read_destination,
 )
+from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
 from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
 from cluster.protocol.inputs.spaced_addresses import joined_groups
@@ -37,6 +38,7 @@ __all__ = [
     "listed_payees",
     "read_payees",
     "uploaded_payees",
+    "with_new_addresses",
 ]
 
 _MAX_OUTPUTS_VBYTES = 100_000 - 113
@@ -53,6 +55,8 @@ class Payee:
     invoice: Invoice | None = field(default=None, compare=False)
     """The invoice that the payee's link offers besides the address."""
     source: Source | None = field(default=None, compare=False)
+    new_address: bool = False
+    """The requester says that the listed payee `name` has changed its address to this one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +177,22 @@ def listed_payees(
         raise too_many_payees(f"{len(outputs):,}")
     entries = [_listed_entry(f"payee {n}", *output, network) for n, output in enumerate(outputs, 1)]
     return _checked(entries, network, labels, everything=False)
+
+
+def with_new_addresses(payees: Sequence[Payee], names: Sequence[str]) -> tuple[Payee, ...]:
+    """Mark the payees whose address the requester says to have changed. Raise UsageError for a name that none has."""
+    if not names:
+        return tuple(payees)
+    given = {name_looks(payee.name) for payee in payees if payee.name}
+    for name in names:
+        if name_looks(name) not in given:
+            raise UsageError(
+                f"no payee of this payment is called `{shown(name, 100)}`; "
+                "give the name of the payee whose address is new",
+                code="unknown-payee",
+            )
+    moved = set(map(name_looks, names))
+    return tuple(replace(payee, new_address=name_looks(payee.name) in moved) for payee in payees)
 
 
 def _listed_entry(where: str, address: str, amount: int | None, name: str, network: Network) -> Entry:

@@ -94,6 +94,7 @@ class Order:
         is_key_random: the key only names one confirmation, so an equal payment to the source is still a repeat.
         ignores_links: pay the invoice or the source, although another part of a link that named it was paid.
         payee_texts: what an LNURL's server sent with the invoice, if anything.
+        new_addresses: the scripts of the payees whose address the requester says to have changed.
     """
 
     kind: PaymentKind
@@ -126,6 +127,7 @@ class Order:
     usual_life_ms: int = 0
     payee_texts: PayeeTexts | None = None
     coin_names: str = ""
+    new_addresses: tuple[bytes, ...] = ()
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -195,7 +197,9 @@ class Order:
                 "two links have the same Lightning invoice; give it once", code="invalid-payment"
             )
         order = self.beside(payees[0].source, 1000 * payees[0].sats) if len(payees) == 1 else self
-        return replace(order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), links=links)
+        outputs = tuple(output_of(p.script, p.sats, p.name) for p in payees)
+        new_addresses = tuple(payee.script for payee in payees if payee.new_address)
+        return replace(order, outputs=outputs, links=links, new_addresses=new_addresses)
 
     def beside(self, source: Source | None, msat: int) -> Order:
         """Return the order for the address or the invoice of a link that may also have a source."""
@@ -249,6 +253,7 @@ class Order:
             life_ms=self.life_ms,
             front_end=self.front_end,
             source=None if self.source is None else self.source[:4],
+            new_addresses=self.new_addresses,
         )
 
 

@@ -192,9 +192,8 @@ class RelayedCommand:
             linked[link.script, link.sats].append(link.invoice)
         for out in order.outputs:
             address, invoices = script_to_address(out.script, network) or "", linked[out.script, out.sats]
-            payees.append(
-                Payee(with_invoice(address, invoices.pop() if invoices else None), out.sats, out.name)
-            )
+            to = with_invoice(address, invoices.pop() if invoices else None)
+            payees.append(Payee(to, out.sats, out.name, out.script in order.new_addresses))
         if order.swapped is not None:
             payees = [Payee(order.swapped.text, order.swapped.amount_sats)]
         elif order.source and self.source:

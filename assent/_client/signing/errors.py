@@ -6,7 +6,12 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from assent._client.signing.forbidden import forbidden_error, forbidden_outputs, is_about_the_sender
+from assent._client.signing.forbidden import (
+    forbidden_error,
+    forbidden_outputs,
+    is_about_the_sender,
+    misnamed_error,
+)
 from assent._client.signing.remedies import REMEDIES, busy_advice, remedy_for
 from assent._client.signing.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
@@ -14,6 +19,7 @@ from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refu
 from cluster.process.device_connection import now
 from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.payee_facts import NAME_LISTED
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.possible_quorums import MOST_SEARCHED
 from policy.profile.wording import place
@@ -148,6 +154,8 @@ def _refusal(view: SigningView, verdicts: Verdicts) -> Refused:
     if people := [name for name, approves in view.votes.replies().items() if not approves]:
         refusing += f", as {' and '.join(people)} rejected it"
     if outputs := forbidden_outputs(view):
+        if NAME_LISTED in _counted_codes(view):
+            return misnamed_error(refusing, outputs)
         return forbidden_error(refusing, outputs, _policy_advice(view, outputs))
     text = f"refused by {refusing}{_policy_advice(view, view.subject.spend.outputs_to_others)}"
     refusal = Refused(text, code="refused-by-nodes")

@@ -6,10 +6,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import dry_run
+from assent._client.signing.remedies import REMEDIES
 from cluster.admin.refused_outputs import payee_tags, refused_alone
 from cluster.devices.client_views import SigningView
 from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision, DryRunReply, Verdict
+from cluster.protocol.messages.payee_facts import NAME_LISTED
 from cluster.protocol.requests.bad_request import VOID_REQUESTS
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import DENY, OWNER_NO, PERSON_NO, TIER, UNLESS, WAIT_CANCELLED
@@ -22,6 +24,7 @@ __all__ = [
     "forbidden_outputs",
     "forbidden_scripts",
     "is_about_the_sender",
+    "misnamed_error",
     "name_row",
 ]
 
@@ -44,6 +47,12 @@ def forbidden_error(refusing: str, outputs: Sequence[SpendOutput], advice: str) 
     more = f" and {len(outputs) - _MAX_NAMED} more" if len(outputs) > _MAX_NAMED else ""
     text = f"refused by {refusing}: {named}{more} may not be paid at any amount{advice}"
     return _naming(text, outputs)
+
+
+def misnamed_error(refusing: str, outputs: Sequence[SpendOutput]) -> Refused:
+    """Return the error for outputs that have a listed payee's name on another address."""
+    named = ", ".join(place(output) for output in outputs[:_MAX_NAMED])
+    return _naming(f"refused by {refusing} for {named}: {REMEDIES[NAME_LISTED]}", outputs)
 
 
 def _naming(text: str, outputs: Sequence[SpendOutput]) -> Refused:
@@ -112,6 +121,8 @@ def check_not_forbidden(
         refusing = ", ".join(
             sorted(name_of(key) for key, reply in refusals.items() if reply.report.forbidden)
         )
+        if any(NAME_LISTED in reply.codes for reply in refusals.values()):
+            raise misnamed_error(refusing, outputs)
         raise forbidden_error(refusing, outputs, advice)
 
     def why_refused(part: Sequence[SpendOutput]) -> str:

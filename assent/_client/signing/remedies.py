@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from assent._client.signing.phones import by_device
+from cluster.protocol.messages.payee_facts import NAME_LISTED
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.offers import NONCES_USED
 from cluster.protocol.requests.request_store import Quota
@@ -19,6 +20,9 @@ REMEDIES = {
     "(a guard file avoids this wait)",
     "foreign-input": "foreign-input: if the address belongs to this wallet, it is beyond that machine's gap limit; "
     "run `assent address --used N` on the nodes that are computers, and the coordinators will follow",
+    NAME_LISTED: "payee-name-listed: a listed payee's name is on another address; ask the payee, and only if its "
+    "address has changed, pay again with --new-address NAME, or `new_address` in a program",
+    "request-names": "request-names: the payees' names do not fit the request; pay with shorter names",
     NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "
     "and the client that made it has the result; to start over, run `assent psbt export` and have the co-signer "
     "add new nonces",

@@ -9,7 +9,6 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from typing import TYPE_CHECKING
 
 from assent._client.addresses.payee_names import (
-    check_names,
     learn_from_cluster,
     learn_from_own_node,
     with_learned_names,
@@ -126,7 +125,6 @@ def read_with_names[T](call: Call, command: PaymentCommand, read: Callable[[], T
     """Read the payees, and ask the nodes for any name that has no label here yet."""
     wallet, datadir = command.wallet, call.locate("client")
     charter, labels = wallet.known.wallet.charter, wallet.labels
-    check_names(datadir, charter, labels, typed)
     return with_learned_names(
         read,
         typed,

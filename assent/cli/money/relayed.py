@@ -10,7 +10,12 @@ from functools import partial
 
 from msgspec.structs import asdict
 
-from assent._client.addresses.payee_names import check_names, learn_from_own_node, with_learned_names
+from assent._client.addresses.payee_names import (
+    check_at_own_node,
+    labelled,
+    learn_from_own_node,
+    with_learned_names,
+)
 from assent._client.channels.payments.choosing import ChannelQuote, Via
 from assent._client.channels.payments.relayed import pay_by_channels
 from assent._client.channels.payments.sources import source_bill
@@ -120,9 +125,12 @@ def _read_with_names(
 ) -> PayeeList:
     with WalletDb.opened(service.node.datadir, service.wallet) as book:
         labels = Labels(book)
-        check_names(service.node.datadir, service.wallet.charter, labels, typed)
         learn = partial(learn_from_own_node, service.node.datadir, service.wallet.charter, labels)
-        return with_learned_names(partial(read, service.wallet.public.network, labels), typed, labels, learn)
+        asked = with_learned_names(partial(read, service.wallet.public.network, labels), typed, labels, learn)
+        moved = {payee.name for payee in asked.payees if payee.new_address}
+        named = labelled(labels, [text for text in typed if text not in moved])
+        check_at_own_node(service.node.datadir, service.wallet.charter, labels, named)
+        return asked
 
 
 def _check_options(service: ServiceConnection, order: Order, *, has_route: bool) -> None:

@@ -54,6 +54,7 @@ class PaymentRecord(Body, frozen=True):
 
     `life_ms` is how long the user lets it wait for approvals. `overdue_height` is the block at which a channel's peer
     forgets an unconfirmed funding. `source` is the offer, Lightning address or LNURL from which the invoice came.
+    `new_addresses` has the scripts of the payees whose address the requester says to have changed.
     """
 
     id: Bytes16
@@ -73,6 +74,7 @@ class PaymentRecord(Body, frozen=True):
     front_end: str = ""
     overdue_height: int | None = None
     source: tuple[bytes, int, bytes, bool] | None = None
+    new_addresses: tuple[bytes, ...] = ()
 
 
 class PaymentLinkRecord(Body, frozen=True):

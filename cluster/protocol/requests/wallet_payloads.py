@@ -38,11 +38,15 @@ class Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Payee(Payload, frozen=True):
-    """One recipient of a payment. `to` is an address or a Lightning invoice, and `name` may be empty."""
+    """One recipient of a payment. `to` is an address or a Lightning invoice, and `name` may be empty.
+
+    With `new_address`, the requester says that the listed payee `name` has changed its address to this one.
+    """
 
     to: LongText
     sats: Sats
     name: ShortText = ""
+    new_address: bool = False
 
 
 Payees = Annotated[tuple[Payee, ...], Meta(max_length=MAX_PAYEES)]

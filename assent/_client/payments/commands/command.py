@@ -29,7 +29,7 @@ from assent._client.payments.errors import perhaps_paid, stop_error
 from assent._client.payments.events import CoinsAwaited
 from assent._client.payments.order import Order
 from assent._client.payments.planning.plan import Plan, Planner, StalePlan, commit
-from assent._client.payments.planning.screening import screen_plan
+from assent._client.payments.planning.screening import screen_names, screen_plan
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.planning.summary import report_plan
 from assent._client.payments.planning.unstored import unstored_outcome
@@ -244,6 +244,8 @@ class PaymentCommand:
         refresh(self.wallet.ledger)
         planner = partial(_without_start, planner) if self.only_follows else planner
         plan = planner(None)
+        if plan.is_new and not self._is_screened:
+            screen_names(self.wallet, plan.payment)
         if self.confirm is not None:
             started = time.monotonic()
             report_plan(self.wallet, plan, with_approvers=True)

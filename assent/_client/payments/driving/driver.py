@@ -203,8 +203,9 @@ def names_of(payment: Payment, attempt: Attempt) -> tuple[ClaimedName, ...]:
         return ()
     # A transaction has the payment's outputs in order, and then the change.
     outputs = zip(payment.record.outputs, attempt.record.outputs, strict=False)
+    is_bump, moved = attempt.record.role is Role.BUMP, set(payment.record.new_addresses)
     names = [
-        ClaimedName(index, output.name, has_moved=attempt.record.role is Role.BUMP)
+        ClaimedName(index, output.name, has_moved=is_bump or script in moved)
         for index, (output, (script, _)) in enumerate(outputs)
         if output.name and output.script == script
     ]

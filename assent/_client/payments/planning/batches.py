@@ -175,6 +175,7 @@ def _batch_of(
         replaces=replaces,
         deadline_ms=min(member.deadline_ms for member in members),
         is_named_retry=False,
+        new_addresses=tuple(script for member in members for script in member.record.new_addresses),
     )
     ids = tuple(member.id for member in members)
     queued = replace(first.queued.record, at_ms=now_ms, payment=batch_id, batch=False, members=ids)
