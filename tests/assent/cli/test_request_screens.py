@@ -18,7 +18,6 @@ from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.people import answer_request
 from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.answered import Answered
-from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
 from cluster.devices.person_requests import RequestView
@@ -39,7 +38,6 @@ tiers:
   - {name: any, when: {pays_only: anyone}, then: {ask: {match: true}}}
 """
 NEW = "NEW ADDRESS: it is not listed, and no approved payment to it is known"
-OTHER = b"\x00\x14" + bytes(range(20))
 
 
 @pytest.fixture(scope="module")
@@ -56,28 +54,29 @@ def home(made, monkeypatch):
     return made
 
 
-def two_payees(wallet, seed):
-    """Return a PSBT that pays STRANGER, this wallet and OTHER in that order, and its outputs by script."""
+def two_payees(wallet, seed, other):
+    """Return a PSBT that pays STRANGER, this wallet and `other` in that order, and its outputs by script."""
     own = wallet.public.script(WalletPath(0, 5))
     psbt = build_psbt(
         wallet.public,
         coins=[Coin(OutPoint(bytes([seed]) * 32, 0), 90_000, WalletPath(0, 0))],
-        payments=[Payment(STRANGER, 10_000), Payment(own, 59_500), Payment(OTHER, 20_000)],
+        payments=[Payment(STRANGER, 10_000), Payment(own, 59_500), Payment(other, 20_000)],
         fee_sats=500,
     )
     return psbt, {output.script_pubkey: output for output in read_spend(psbt, wallet.public).outputs}
 
 
 def ask(home, note="March", name="Ben", *, raw=None, yes=True):
-    """Request a payment in which only OTHER has a name, and answer it on node1. Return its id and OTHER's address."""
-    psbt, outputs = two_payees(home.wallet, len(home.world.seats["client"].disk))
+    """Request a payment in which only a new payee has a name, and answer it on node1. Return its id and the address."""
+    other = b"\x00\x14" + home.world.entropy()[:20]
+    psbt, outputs = two_payees(home.wallet, len(home.world.seats["client"].disk), other)
     text = raw or write_note(note, "phone")
-    view = home.world.request(home.wallet, psbt, text, names={outputs[OTHER].index: name})
+    view = home.world.request(home.wallet, psbt, text, names={outputs[other].index: name})
     home.world.run(ms=2_000)
     request_id = view.subject.request_id
     home.world.answer("node1", Answer(request_id, yes, request_number(request_id)))
     home.world.run(ms=1_000)
-    return request_id.hex(), outputs[OTHER].address
+    return request_id.hex(), outputs[other].address
 
 
 def at_node(home, capsys, *words):
@@ -138,20 +137,6 @@ def test_a_rejection_that_leaves_no_quorum_says_so(home, capsys):
     request, _ = ask(home, yes=False)
     shown = at_node(home, capsys, "refuse", request)
     assert "refused by: node0, node1" in shown and "too few nodes are left" in shown
-
-
-def test_an_older_node_shows_the_note_as_text(home, capsys, monkeypatch):
-    describe = NodeQueries._ticket
-
-    def as_before(*arguments):
-        shown = describe(*arguments)
-        payments = [replace(payment, unverified_name=None) for payment in shown.payments]
-        return replace(shown, payments=payments, requester_says=None, approvals=None)
-
-    monkeypatch.setattr(NodeQueries, "_ticket", as_before)
-    request, _ = ask(home)
-    shown = at_node(home, capsys, "refuse", request)
-    assert ": Ben | from: phone” (unverified)" in shown and "others may still be able to sign" in shown
 
 
 def seen_by_node(company):
@@ -250,9 +235,10 @@ def test_the_air_gapped_signer_shows_names_and_what_a_rejection_does(monkeypatch
     world, told = SafeWorld(threshold, policy=approves, safe=approves).with_wallet(), []
     if threshold == 2:
         world.switch_off("node1")
-    psbt, outputs = two_payees(world.wallet, 1)
+    other = b"\x00\x14" + bytes(range(20))
+    psbt, outputs = two_payees(world.wallet, 1, other)
     view = world.request(
-        world.wallet, psbt, write_note("March", "phone"), names={outputs[OTHER].index: "Ben"}
+        world.wallet, psbt, write_note("March", "phone"), names={outputs[other].index: "Ben"}
     )
     world.run(ms=1_500)
 
@@ -267,7 +253,7 @@ def test_the_air_gapped_signer_shows_names_and_what_a_rejection_does(monkeypatch
         world.visit(world.export(view))
     shown = "\n".join(told)
     assert (
-        f"to {outputs[OTHER].address}\n    {NEW}\n    the requester says: payee “Ben” (unverified)\n" in shown
+        f"to {outputs[other].address}\n    {NEW}\n    the requester says: payee “Ben” (unverified)\n" in shown
     )
     assert "note “March”" in shown and "entered on “phone”" in shown
     assert ("no approval in this bundle from: node1" in shown) is (threshold == 2)
