@@ -16,6 +16,7 @@ from bench.table import Table, render
 PARTS = (
     "crypto",
     "policy",
+    "payees",
     "machines",
     "process",
     "cluster",

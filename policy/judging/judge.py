@@ -94,8 +94,7 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
 
         decided += held_to_grants(profile, facts)
     decided += _owner_in_freeze(facts)
-    if facts.removed:
-        decided += asked_for_removed([profile, *_bases(profile)], layers, facts)
+    decided += asked_for_removed([profile, *_bases(profile)], layers, facts)
     conditions, unsatisfiable = _conditions(decided, profile, facts)
     reasons = [*(reason for layer in layers for reason in layer.reasons), *unsatisfiable]
     reasons += [reason for result in decided for reason in result.reasons]

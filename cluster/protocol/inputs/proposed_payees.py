@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from cluster.protocol.inputs.amounts import is_amount, unit_of
-from cluster.protocol.inputs.destinations import looks_like_payee
 from policy.profile.named_wallets import NamedWallet
 from policy.profile.wording import shown, shown_in_ascii
 from taproot import Network, descriptor_scripts, payee_text, read_payee
@@ -23,6 +21,10 @@ _DESCRIPTOR = re.compile(r"[0-9A-Za-z()\[\]{}<>,;'/*#_]+")
 
 def check_name(name: str) -> None:
     """Raise ValueError unless `name` is empty, or is safe in a YAML comment and as an argument of `assent pay`."""
+    # Imported late: a node without named payees needs neither.
+    from cluster.protocol.inputs.amounts import is_amount, unit_of
+    from cluster.protocol.inputs.destinations import looks_like_payee
+
     is_plain = name.isprintable() and name == " ".join(name.split()) and not set(name) & set(":#\\")
     if not is_plain or len(name) > _MAX_NAME_CHARS or (name and not name[0].isalnum()):
         raise ValueError(

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recognition
-from cluster.protocol.payees.recognising import Paid
 from taproot import Network, payee_text
+
+if TYPE_CHECKING:
+    from cluster.protocol.payees.recognising import Paid
 
 __all__ = ["MAX_UNSUMMED", "KnownPayee", "Payment", "changed_first", "payee_or_script", "payments_shown"]
 

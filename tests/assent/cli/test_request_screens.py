@@ -2,7 +2,7 @@
 
 import json
 from types import SimpleNamespace
-from unittest.mock import ANY, Mock
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
@@ -109,8 +109,9 @@ def test_json_keeps_the_whole_note_and_gains_its_parts(home, capsys):
     [pending] = [one for one in at_node(home, capsys, "pending", "--json")["pending"] if one["id"] == request]
     assert pending["note"].startswith("March | ")
     for facts in (pending, at_node(home, capsys, "explain", request, "--json")):
-        known = {"is_first": True, "status": "new", "attention": ANY}
-        assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben", **known} in facts["payments"]
+        known = {"is_first": True, "status": "new"}
+        [payment] = [payment for payment in facts["payments"] if payment["to"] == address]
+        assert payment.items() >= {"amount_sats": 20_000, "unverified_name": "Ben", **known}.items()
         assert facts["requester_says"] == {"note": "March", "origin": "phone"}
         assert facts["approvals"]["missing"] == ["node0", "node2"]
     assert at_node(home, capsys, "refuse", request, "--json")["approvals"]["refused"] == ["node0"]
@@ -269,7 +270,7 @@ def test_the_number_may_be_typed_as_a_phone_shows_it(home, capsys, space):
 
 
 def test_a_request_that_was_sent_again_to_last_longer_is_listed_and_found_once(home, capsys):
-    psbt, _ = two_payees(home.wallet, 255)
+    psbt, _ = two_payees(home.wallet, 255, b"\x00\x14" + bytes(20))
     views = []
     for note, days in (("rent", 1), ("rent", 7)):
         views.append(home.world.request(home.wallet, psbt, note, life_ms=days * 86_400_000))

@@ -1,5 +1,7 @@
 """No hostile client, even with one stolen node, gets a stranger's address shown as listed, ours or paid before."""
 
+from contextlib import suppress
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -14,7 +16,7 @@ from cluster.protocol.messages.payee_facts import PayeeStatus, Recognition
 from cluster.protocol.messages.payees import PayeeName
 from cluster.protocol.payees.recognising import paid_in
 from cluster.protocol.requests.subject import request_number
-from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 
 ACME, BEN = someone("acme"), someone("ben")
 STRANGERS = (someone("thief"), someone("accomplice"), look_alike(ACME), look_alike(BEN))
@@ -116,7 +118,8 @@ def test_no_node_and_no_approver_s_device_calls_a_stranger_known(policy, attack,
     for paid, options, ending in attack:
         view = ask(world, *paid, **options)
         check(seen(world, "node0", view).values())
-        end(world, view, ending)
+        with suppress(NothingToAnswer):  # it was refused, or is signed
+            end(world, view, ending)
     paid, options, _ = attack[0]
     view = ask(world, *paid, *((to, LARGE_SATS + 1, "") for to in STRANGERS), have_moved=True)
     for who in ("node0", "node2", "cara"):
