@@ -18,7 +18,7 @@ from bench.table import Table
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.store import Store
 from cluster.protocol.messages.codec import header_of
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.payees_paid import ROWS_PER_RECORD, PaidRow, PayeesPaid
 from cluster.protocol.records.table import note
 from taproot import Network, address_to_script
@@ -62,26 +62,22 @@ class Company(SupplierWorld):
 
     def judging(self, numbers: Callable[[], Sequence[int]]) -> Callable[[], object]:
         """Request a batch, and return the node's whole step from the proposal to its signed verdict."""
-        held = []
+        psbt, names = psbt_paying(self.wallet, _rows(numbers()), self.entropy().hex())
+        request_id, held = self.request(self.wallet, psbt, names=names).subject.request_id, []
 
         def hold(envelope):
-            if (envelope.addressee, header_of(envelope.letter).kind) != (NODE, Kind.PROPOSE):
-                return [envelope] if envelope.addressee not in self.node_names else []
-            held.append(envelope)
-            return []
+            header = header_of(envelope.letter)
+            if (envelope.addressee, header.kind, header.request_id) == (NODE, Kind.PROPOSE, request_id):
+                held.append(envelope)
+            return [] if header.kind is Kind.PROPOSE else [envelope]
 
-        self.advance(3_600_000)  # the last request expires
-        self.settle(11_000)
-        usual, self.hook = self.hook, hold
-        psbt, names = psbt_paying(self.wallet, _rows(numbers()), self.entropy().hex())
-        self.request(self.wallet, psbt, names=names)
+        self.hook = hold
         assert self.run(lambda: bool(held))
-        self.hook = usual
         sender, node = self.key(held[0].sender), self.node(NODE)
 
         def judge() -> None:
             step = node.receive(sender, held[0].letter, held[0].signature, self.now, bytes(32))
-            assert any(header_of(sent.letter).kind is Kind.VERDICT for sent in step.send)
+            assert step.send and node.ticket(request_id).judgement.decision is Decision.ASK
 
         return judge
 

@@ -26,6 +26,7 @@ class Archive:
         """Open the index of `store` and rebuild any missing part. The store must outlive this object."""
         self._store = store
         self._index = Index(store.path)
+        self._last: tuple[int, Record] | None = None
         upto = self._index.upto
         fits = 0 <= upto.height <= store.height and store.hash_at(upto.height) == upto.hash
         self._catch_up(anew=not fits)
@@ -49,11 +50,17 @@ class Archive:
             retry = False
             try:
                 for height in self._index.find(mark, below):
-                    yield self._store.at(height)[0]
+                    yield self._record_at(height)
                     below = height
             except sqlite3.DatabaseError:  # the index is corrupt: rebuild it and resume after the last result
                 self._catch_up(anew=True)
                 retry = True
+
+    def _record_at(self, height: int) -> Record:
+        """Remember the last record, since a payee and its name lead to the same one. Side data can be deleted."""
+        if self._last is None or self._last[0] != height or self._last[1].names_side:
+            self._last = height, self._store.at(height)[0]
+        return self._last[1]
 
     def requests(self, start: bytes) -> Iterator[bytes]:
         """Return the index keys of old (pre-snapshot) signing requests whose id begins with the bytes `start`."""

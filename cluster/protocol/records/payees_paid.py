@@ -8,7 +8,7 @@ from cluster.protocol.messages.types import Bytes32, Count
 from cluster.protocol.records.journal import Coin, Sats
 from cluster.protocol.records.log import Body
 
-ROWS_PER_RECORD = 16
+ROWS_PER_RECORD = 4
 """A batch takes several records, so that looking up one payee reads little."""
 
 
