@@ -154,6 +154,7 @@ nav:
       - Signer and coordinator:
           - internals/one-signature.md
           - internals/policy.md
+          - internals/payees.md
           - internals/time.md
           - internals/freeze-and-rescue.md
           - internals/coordinators.md

@@ -77,7 +77,8 @@ class Company(SupplierWorld):
 
         def judge() -> None:
             step = node.receive(sender, held[0].letter, held[0].signature, self.now, bytes(32))
-            assert step.send and node.ticket(request_id).judgement.decision is Decision.ASK
+            assert step.send
+            assert node.ticket(request_id).judgement.decision is Decision.ASK
 
         return judge
 

@@ -25,11 +25,11 @@ from assent.demo.regtest import RegtestChain
 from cluster.process.ownership import PACKAGES
 from taproot import Network, PublicWallet, WalletPath
 
-MAX_LINES = 68_700
+MAX_LINES = 70_300
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
-MAX_MODULES = {(NODE, "pending"): 176, (NODE, "status"): 225, (CLIENT, "balance"): 410, (CLIENT, "pay"): 600}
+MAX_MODULES = {(NODE, "pending"): 179, (NODE, "status"): 227, (CLIENT, "balance"): 410, (CLIENT, "pay"): 612}
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.features.channels.admin.facts",

@@ -170,7 +170,8 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
         print_confirmation(call.output, cancelled.about)
         return
     if isinstance(matter, RequestShown):
-        call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
+        rows = spend_rows_of(matter, lists_all=call.output.verbose)
+        call.output.talk("\n".join([f"request {matter.id}", *rows]))
     result = node.refuse(matter.id)
     approvals = _approvals_once_confirmed(node, matter)
     withdrawn, outcome = "", ""

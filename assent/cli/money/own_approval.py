@@ -135,7 +135,7 @@ class _Question:
     def _ask(self, request: RequestShown) -> None:
         output, node, short_id = self._call.output, self._node, request.id[:16]
         shown = replace(with_lock_distance(node.datadir, request), number=None)
-        rows = request_rows(shown, people_in(members_if_known(node.datadir)))
+        rows = request_rows(shown, people_in(members_if_known(node.datadir)), lists_all=output.verbose)
         with self._screen:
             output.talk("\nThis device's node asks for your approval. It reads the request as:")
             for text, level in rows:

@@ -193,7 +193,8 @@ class RoundTrip:
             node.datadir, replace(request, number=None) if self.is_requester else request
         )
         self.call.output.talk(f"request {request.id}")
-        for text, level in request_rows(shown, people_in(members_if_known(node.datadir))):
+        people = people_in(members_if_known(node.datadir))
+        for text, level in request_rows(shown, people, lists_all=self.call.output.verbose):
             if text not in advice:
                 self.call.output.talk(text, level)
         if not confirmed_by_user("Approve? Type yes"):

@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from worlds.air_gapped import Keeper, SafeWorld
 from worlds.company import CANCEL, Company
 from worlds.homely import AT_NODE, PASS, Home
+from worlds.payees import ask as ask_for
+from worlds.payees import pay, someone
 from worlds.spends import STRANGER
 from worlds.treasurers import Connection
 
@@ -31,7 +33,7 @@ schema: 1
 name: asks
 network: regtest
 limits:
-  fee: {max: 5_000sat, max_share: unlimited}
+  fee: {max: 50_000sat, max_share: unlimited}
   amount: {sent: unlimited}
   velocity: unlimited
 tiers:
@@ -289,3 +291,18 @@ def test_an_owner_is_not_asked_while_a_needed_node_refuses(tmp_path, monkeypatch
     assert "nothing waits for you" in shown and "\n  no quorum can sign without node1," in shown
     request, _ = ask(home)
     assert f"to take it back, run `assent approve {request[:16]}`" in at_node(home, capsys, "refuse", request)
+
+
+def test_a_payroll_s_changed_address_is_on_the_first_screen_and_the_rest_can_be_listed(home, capsys):
+    world, staff = home.world, [(someone(n), 400_000 + n, f"employee {n:03}") for n in range(200)]
+    world.wallet = home.wallet
+    pay(world, *staff)
+    view = ask_for(world, *staff[:187], (someone("thief"), *staff[187][1:]), *staff[188:])
+    request = view.subject.request_id.hex()
+    shown = at_node(home, capsys, "explain", request)
+    screen = "\n".join(line[at : at + 80] for line in shown.splitlines() for at in range(0, len(line), 80))
+    first_screen = "".join(screen.splitlines()[:24])
+    assert someone("thief") in first_screen and f"“employee 187” went to {staff[187][0]}" in first_screen
+    assert "nothing new for 199 more payees" in shown and "employee 100" not in shown
+    listed = at_node(home, capsys, "explain", request, "--verbose")
+    assert all(to in listed and name in listed for to, _, name in staff)

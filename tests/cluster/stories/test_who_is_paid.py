@@ -3,6 +3,7 @@
 import pytest
 from worlds.air_gapped import SafeWorld
 from worlds.payees import LARGE_SATS, SOLO, approve, ask, is_signed, look_alike, pay, seen, shown, someone
+from worlds.paying_members import Payers
 from worlds.policed import PolicedWorld
 from worlds.suppliers import COMPANY, DAY_MS, SupplierWorld
 from worlds.twins import unlike
@@ -12,6 +13,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Answer, GrantGiven
+from lightning.log.steps import End
 from taproot import Network, WalletPath, address_to_script
 
 ACME, BEN, THIEF = someone("acme"), someone("ben"), someone("thief")
@@ -241,3 +243,24 @@ def test_a_removal_holds_up_no_change(company):
     own = company.wallet.public.address(WalletPath(1, 0))
     company.disallow("cara", own)
     assert is_signed(company, ask(company, (ACME, 50_000, "")))
+
+
+def test_a_payment_through_channels_counts_once_approved_and_no_longer_if_it_fails():
+    world = Payers()
+
+    def times_paid():
+        member, order = world.members[0], world.order(60_000)
+        world.tags(order)
+        node = world.nodes.node(member.name)
+        return payments_at_node(node, node.ticket(order.payment.id).subject)[0].times_paid
+
+    unasked, approved = world.order(100), world.order(60_000)
+    world.commit(world.pay(unasked))
+    world.succeed(unasked)
+    assert times_paid() == 0
+    world.tags(approved)
+    world.owners_say(approved, yes=True)
+    world.commit(world.pay(approved))
+    assert times_paid() == 1
+    world.commit(End(approved.payment))
+    assert times_paid() == 0

@@ -1,0 +1,38 @@
+"""An approver's device believes of a payee only what two nodes say."""
+
+import pytest
+
+from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recognition
+from cluster.protocol.payees.agreeing import agreed_by_two
+
+NEW = Recognition(PayeeStatus.NEW)
+PAID = Recognition(PayeeStatus.PAID, times=2, last_s=100)
+BEN = OtherPayee(PayeeStatus.PAID, b"ben", "Ben")
+
+
+def agreed(*said):
+    return agreed_by_two([[node] for node in said], 1)[0]
+
+
+@pytest.mark.parametrize("status", PayeeStatus)
+def test_one_node_cannot_make_a_stranger_known(status):
+    lie = Recognition(status, times=9, last_s=500, name="acme")
+    assert agreed(lie, NEW) == agreed(NEW, lie, NEW) == NEW
+    assert agreed(lie) == Recognition(PayeeStatus.UNCONFIRMED)
+
+
+def test_one_node_cannot_raise_the_count_or_choose_the_name():
+    assert agreed(Recognition(PayeeStatus.PAID, times=99, last_s=900), PAID) == PAID
+    listed = agreed(Recognition(PayeeStatus.LISTED, name="acme"), Recognition(PayeeStatus.LISTED, name="tax"))
+    assert listed == Recognition(PayeeStatus.LISTED)
+
+
+def test_one_node_cannot_hide_a_warning():
+    warning = Recognition(PayeeStatus.PAID, times=2, last_s=100, is_unusual=True, last_sats=5, namesake=BEN)
+    assert agreed(warning, PAID, warning) == warning
+    of_two = agreed(warning, PAID)
+    assert (of_two.is_unusual, of_two.namesake.status) == (True, PayeeStatus.UNCONFIRMED)
+
+
+def test_rows_beyond_the_end_of_a_report_are_unconfirmed():
+    assert [row.status for row in agreed_by_two([[PAID, PAID], [PAID], []], 2)] == ["paid", "unconfirmed"]
