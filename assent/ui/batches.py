@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass
 from typing import Self
 
@@ -47,8 +48,10 @@ class Rows:
     def outputs_in(self, spend: Spend) -> list[SpendOutput]:
         """Return each row's output. Raise Misbehaviour unless `spend` pays exactly the rows, and change."""
         check_payees(spend, [Payment(payee.script, payee.sats) for _, payee in self.rows])
-        outputs = {(output.script_pubkey, output.amount_sats): output for output in spend.outputs}
-        return [outputs[payee.script, payee.sats] for _, payee in self.rows]
+        outputs = defaultdict[tuple[bytes, int], list[SpendOutput]](list)
+        for output in reversed(spend.outputs):
+            outputs[output.script_pubkey, output.amount_sats].append(output)
+        return [outputs[payee.script, payee.sats].pop() for _, payee in self.rows]
 
     def refusal(self, error: Refused) -> Refused:
         """Return an error that names the row which the nodes forbid, or `error` if it is about none."""

@@ -54,6 +54,7 @@ _AboutAddresses = acts.Ask | wallet_acts.NewAddress | wallet_acts.PaymentLink
 _AboutPayees = (
     wallet_acts.ReadPayee
     | wallet_acts.GetPayees
+    | wallet_acts.ForgetPayee
     | acts.ListPayees
     | acts.AboutProposals
     | acts.GetNodePolicies
@@ -199,6 +200,8 @@ class Dashboard:
                 return self._payees.read(act)
             case wallet_acts.GetPayees():
                 return self._payees.offered(act.wallet)
+            case wallet_acts.ForgetPayee():
+                return asyncio.run(self._paying.forget_payee(act))
             case acts.ListPayees():
                 return self._payees.listed(act.wallet, fresh=act.fresh)
             case acts.GetNodePolicies():

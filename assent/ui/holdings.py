@@ -6,7 +6,7 @@ import asyncio
 import hashlib
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -22,6 +22,7 @@ from cluster.admin.refusals import OwnView
 from cluster.errors import ClusterError
 from cluster.features.phone.device.first_device import OverviewRecord
 from cluster.features.phone.device.known_channels import KnownChannels
+from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.payment_facts import (
     named_payment,
     overview_facts,
@@ -31,6 +32,7 @@ from cluster.features.phone.device.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
+from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import MAX_HISTORY
 from cluster.protocol.requests.received import checked_coin
 from cluster.protocol.requests.wallet_payloads import (
@@ -42,6 +44,7 @@ from cluster.protocol.requests.wallet_payloads import (
     PriceQuote,
     PriceShown,
 )
+from cluster.protocol.requests.wallet_results import HistoryEntry
 from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["Holdings"]
@@ -70,6 +73,7 @@ class Holdings:
         if fresh:
             said = ask(self.service, name, GetOverview(MAX_HISTORY), Overview)
             self._overviews[name] = OverviewRecord(time.time_ns() // 1_000_000, said)
+            self._note_signed(name, (*said.payments, *said.earlier), said.history)
             with suppress(ClusterError):  # the node is not running, or the first device has just gone
                 self._compare(name, said)
         known = self._overviews.get(name)
@@ -92,6 +96,7 @@ class Holdings:
         """Fetch one payment. The owner of the client may change any of its payments, and others only their own."""
         found = ask(self.service, name, GetPayments(payment_id), PaymentList)
         payment = named_payment(found, payment_id)
+        self._note_signed(name, [payment], ())
         is_own = self.device == HERE or (payment.origin, payment.device) == ("device", self.device)
         history = self._overviews[name].said.history if name in self._overviews else ()
         return payment_details(found, self.service.wallet(name), history, is_own=is_own)
@@ -136,6 +141,12 @@ class Holdings:
         if name not in self._charters:
             self._charters[name] = self.service.wallet(name).charter
         return self._charters[name]
+
+    def _note_signed(
+        self, name: str, payments: Sequence[PaymentInfo], history: Sequence[HistoryEntry]
+    ) -> None:
+        if self.device is not None:
+            asyncio.run(OwnPayments(self.notes, self._charter(name).wallet_id).note_signed(payments, history))
 
     def _compare(self, name: str, said: Overview) -> None:
         """Raise the alarms that a history and its payments show."""

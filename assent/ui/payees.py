@@ -63,7 +63,7 @@ class Payees:
     def read(self, act: ReadPayee) -> Facts:
         """Return what an address, link, invoice or name says. A link's name and note are the payee's own words."""
         typed = Typed.payee(self.resolved(act).to, self.service.wallet(act.wallet).public.network)
-        return typed.payee_facts(has_paid=self._ask_node(GetPayee(act.wallet, typed.script.hex())).has_paid)
+        return typed.payee_facts()
 
     def resolved[Addressed: Form | ReadPayee](self, act: Addressed) -> Addressed:
         """Return the act with an address in place of a payee's name. Raise UsageError unless exactly one has it."""
@@ -135,7 +135,7 @@ class Payees:
         for named in (*self._added(wallet), *self._named(wallet)):
             if not (own := payees.get(named.to, PayeeShown(named.to))).name:
                 payees[named.to] = structs.replace(named, last_ms=own.last_ms)
-        known = self._ask_node(GetPayee(wallet, "", " ".join(payees)))
+        known = self._ask_node(GetPayee(wallet, " ".join(payees)))
         for to in (*known.allowed, *(entry["to"] for entry in known.listed)):
             payees[to] = structs.replace(payees.get(to, PayeeShown(to)), rules="listed")
         for to in known.blocked:
@@ -146,4 +146,4 @@ class Payees:
         if self.node is not None:
             with suppress(ClusterError):  # it is not running
                 return self.node.call(request)
-        return PayeeKnown(False, [])
+        return PayeeKnown([])

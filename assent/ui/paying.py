@@ -88,7 +88,9 @@ class Paying(Drafts):
             return repeat_facts(error, again=act.again)
         if shown.subject is None:  # an equal batch is on the network
             return {**outline(shown), "spend": ""}
-        paid, weighed = rows.outputs_in(shown.subject.spend), self._weigh(shown)
+        paid = rows.outputs_in(shown.subject.spend)
+        shown = shown.named(paid, wish.payees)
+        weighed = self._weigh(shown)
         # The node also knows of a single row that it has signed, as after a file was corrected and chosen again.
         paid_s = max(shown.drafted.paid_s, 0 if weighed is None else weighed.signed_s)
         facts = self._show(shown, paid, weighed) | rows.facts(None if weighed is None else weighed.forbidden)
@@ -110,8 +112,11 @@ class Paying(Drafts):
         if self.node is None:
             return None
         name, psbt = shown.wallet.charter.name, shown.drafted.psbt
+        contacts = self._contacts(shown.wallet)
         try:
-            return self.node.call(WeighDraft(name, psbt, subject.client, bumps, shown.is_sweep))
+            return self.node.call(
+                WeighDraft(name, psbt, subject.client, bumps, shown.is_sweep, subject.names, contacts)
+            )
         except ClusterError as error:
             if bumps or error.code != "not-running":
                 raise

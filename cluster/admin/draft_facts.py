@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+import dataclasses
+from collections.abc import Iterable, Mapping, Sequence
 from heapq import nsmallest
 
+from msgspec import to_builtins
 from msgspec.structs import asdict, replace
 
 from cluster.admin.app_views import invoices_of
 from cluster.admin.draft_needs import Needs
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.payees.knowledge import NO_HISTORY, NOBODY, Knowledge, NameTable
+from cluster.protocol.payees.recognising import paid_in, who_is_paid
+from cluster.protocol.payees.shown import Payment, payee_or_script, payments_shown
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, OwnerReply, PeerReplies, Replies
+from cluster.signer.judge.listed_payees import blocked_lists
 from cluster.signer.node.node import Node
 from policy.judging.facts import Facts as PolicyFacts
 from policy.judging.judge import judge as judge_by
@@ -23,9 +30,8 @@ from policy.judging.used_up import used_up
 from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.spend_words import Unusual
-from policy.profile.values import Destinations
 from policy.verdict import Judgement, Outcome, Tally
-from taproot import Spend, SpendOutput, address_to_script, payee_text, script_to_address
+from taproot import SpendOutput, address_to_script, script_to_address
 
 __all__ = [
     "MAX_PAYEES",
@@ -33,6 +39,7 @@ __all__ = [
     "facts_once_approved",
     "known_payees",
     "needs_of",
+    "payees_of_draft",
     "spend_facts",
 ]
 
@@ -41,20 +48,49 @@ Facts = dict[str, object]
 MAX_PAYEES = 50
 
 
+def payees_of_draft(node: Node | None, draft: Subject, contacts: Mapping[str, str]) -> list[Payment]:
+    """Return who each of `paid_in` pays. `contacts` has the names that the owner gave here, by address.
+
+    A device without a node knows only those, and the draft's wallet.
+    """
+    network, outputs = draft.spend.network, paid_in(draft.spend, draft.names)
+    named = NameTable({address_to_script(to, network): name for to, name in contacts.items()}, network)
+    if node is None:
+        known = Knowledge(
+            network=network,
+            wallets=[draft.wallet],
+            removed=(),
+            listed=NOBODY,
+            contacts=named,
+            history=NO_HISTORY,
+        )
+    else:
+        known = dataclasses.replace(node.signing.payees.knowledge(draft), contacts=named)
+    return payments_shown(outputs, who_is_paid(outputs, known), network)
+
+
 def spend_facts(
-    spend: Spend, paid: Sequence[SpendOutput], has_paid: Callable[[bytes], bool], refusals: Sequence[str]
+    draft: Subject, paid: Sequence[SpendOutput], payees: Sequence[Payment], refusals: Sequence[str]
 ) -> Facts:
-    """Return a draft's amounts and warnings. `paid` are the outputs for the payees, who may be the wallet itself."""
+    """Return a draft's amounts and warnings. `paid` are the outputs for the payees, who may be the wallet itself.
+
+    `payees` is the result of `payees_of_draft`.
+    """
+    spend, names = draft.spend, {claim.output: claim.name for claim in draft.names}
     unusual, paid_sats = Unusual.of(spend, ()), sum(output.amount_sats for output in paid)
-    payments = [
-        {
-            "to": payee_text(output.payee, spend.network),
-            "amount_sats": output.amount_sats,
-            "is_first": output.path is None and not has_paid(output.payee),
-            "is_own": output.path is not None,
-        }
-        for output in paid
-    ]
+    others = dict(zip((output.output for output in paid_in(spend, ())), payees, strict=True))
+
+    def own_or_data(output: SpendOutput) -> Payment:
+        shown = Payment(
+            payee_or_script(output.payee, spend.network), output.amount_sats, names.get(output.index)
+        )
+        return (
+            shown
+            if output.path is None
+            else replace(shown, status=PayeeStatus.OURS, name=draft.wallet.charter.name)
+        )
+
+    payments = to_builtins([others.get(output.index) or own_or_data(output) for output in paid])
     return {
         "txid": spend.txid_hex,
         "payments": payments,
@@ -180,9 +216,5 @@ def known_payees(paid: Iterable[tuple[str, str, int]], profile: Profile | None) 
 
 
 def blocked_scripts(profile: Profile) -> frozenset[bytes]:
-    """Return the scripts that a refusing rule names, or that another tier makes an exception of."""
-    clauses = [clause for rule in profile.deny for clause in rule.clauses]
-    for tier in profile.tiers:
-        clauses += tier.clauses if tier.then.refuse or tier.then.freeze else tier.unless
-    named = (clause.value.scripts for clause in clauses if isinstance(clause.value, Destinations))
-    return frozenset[bytes]().union(*named, () if profile.base is None else blocked_scripts(profile.base))
+    """Return the scripts of `blocked_lists`."""
+    return frozenset[bytes]().union(*(payees.scripts for payees in blocked_lists(profile)))

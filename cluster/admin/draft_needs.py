@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from typing import Annotated
 
-from cluster.admin.request_fields import Flag, Hex, Id, Text
+from msgspec import Struct, ValidationError, convert, field, to_builtins
+
+from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
 from cluster.admin.requests import Request
+from cluster.errors import UsageError
+from cluster.protocol.messages.payee_facts import ClaimedNames
+from cluster.protocol.payees.shown import Payment
 from policy.budget.used_up import UsedUp
 
 __all__ = ["DraftWeighed", "ForbiddenOutput", "Needs", "WeighDraft"]
@@ -61,7 +66,7 @@ class DraftWeighed(Struct, frozen=True):
     """What a node's policy and records say about a draft.
 
     Attributes:
-        paid_before: the draft's payees that the node has paid before, in hex.
+        payees: the result of `payees_of_draft`.
         signed_s: when the node signed the same payment from other coins, or 0.
         earlier_fee_sats: the fee of the transaction that a fee bump replaces.
         forbidden: the first payee for whom the policy refuses the draft, if one alone is the reason.
@@ -69,7 +74,7 @@ class DraftWeighed(Struct, frozen=True):
     """
 
     needs: Needs
-    paid_before: list[str]
+    payees: list[Payment]
     is_frozen: bool
     signed_s: int
     earlier_fee_sats: int
@@ -77,11 +82,34 @@ class DraftWeighed(Struct, frozen=True):
     refusals: tuple[str, ...] = ()
 
 
+def _names(request: Json, key: str) -> ClaimedNames:
+    try:
+        return convert(request.get(key, ()), ClaimedNames)
+    except ValidationError:
+        raise UsageError(f"{key} must be pairs of an output and a name", code="invalid-field") from None
+
+
+def _contacts(request: Json, key: str) -> dict[str, str]:
+    try:
+        return convert(request.get(key, {}), dict[str, str])
+    except ValidationError:
+        raise UsageError(f"{key} must be names keyed by their addresses", code="invalid-field") from None
+
+
 class WeighDraft(Request[DraftWeighed], frozen=True, tag="weigh-draft"):
-    """Judge a PSBT without storing it. Unless `bumps` is empty, it must only raise the fee of that txid."""
+    """Judge a PSBT without storing it. Unless `bumps` is empty, it must only raise the fee of that txid.
+
+    `names` are what the draft calls its payees, and `contacts` the names that the owner has given to addresses.
+    """
 
     wallet: Text
     psbt: Hex
     client: Id
     bumps: Text
     everything: Flag
+    names: Annotated[ClaimedNames, _names] = ()
+    contacts: Annotated[dict[str, str], _contacts] = field(default_factory=dict)
+
+    def to_json(self) -> dict[str, object]:
+        """Return the JSON object to send."""
+        return super().to_json() | {"names": to_builtins(self.names)}

@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from msgspec import Struct
 
 from cluster.admin.answered import Answered
-from cluster.admin.draft_facts import blocked_scripts, facts_once_approved, known_payees, needs_of
+from cluster.admin.draft_facts import (
+    blocked_scripts,
+    facts_once_approved,
+    known_payees,
+    needs_of,
+    payees_of_draft,
+)
 from cluster.admin.draft_needs import DraftWeighed, WeighDraft
 from cluster.admin.facts import called
 from cluster.admin.forbidden_outputs import forbidden_output
@@ -30,12 +37,11 @@ __all__ = ["CheckCancel", "FindPsbt", "GetPayee", "answer_request"]
 
 
 class PayeeKnown(Struct, frozen=True):
-    """Whether the node has paid a payee, and the addresses in its policy as `known_payees` lists them.
+    """The addresses in the node's policy, as `known_payees` lists them.
 
     Of the request's `addresses`, the policy has those in `allowed` on a list, and refuses those in `blocked`.
     """
 
-    has_paid: bool
     listed: list[dict[str, Any]]
     allowed: tuple[str, ...] = ()
     blocked: tuple[str, ...] = ()
@@ -62,10 +68,9 @@ class CheckCancel(Request[CancelChecked], frozen=True, tag="check-cancel"):
 
 
 class GetPayee(Request[PayeeKnown], frozen=True, tag="payee"):
-    """Look up a payee's script, which may be empty, and `addresses`, which spaces separate."""
+    """List the payees of the policy, and look up `addresses`, which spaces separate."""
 
     wallet: Text
-    script: Text
     addresses: Text = ""
 
 
@@ -89,13 +94,9 @@ def answer_request(
     assert isinstance(request, WeighDraft | CheckCancel | GetPayee)
     assert isinstance(judge, PolicyJudge)  # every running node has one
     wallet = called(request.wallet, node.keygen.wallets.values())
-    book = judge.book_of(wallet.wallet_id)
     profile = judge.profiles.profile_for(wallet.wallet_id)
     if isinstance(request, GetPayee):
-        has_paid = book.paid_before(bytes.fromhex(request.script), b"")
-        return PayeeKnown(
-            has_paid, known_payees((), profile), *_sorted_by(profile, request.addresses.split())
-        )
+        return PayeeKnown(known_payees((), profile), *_sorted_by(profile, request.addresses.split()))
     subject = read_draft(wallet, request.psbt, request.client)
     if isinstance(request, CheckCancel):
         check = check_conflict if request.is_resent else check_cancel
@@ -106,9 +107,13 @@ def answer_request(
         earlier = _signed_spend(answered(), subject, request.bumps)
         check_bump(spend, earlier, everything=request.everything)
         earlier_fee_sats = earlier.fee_sats
+    try:
+        payees = payees_of_draft(node, replace(subject, names=request.names), request.contacts)
+    except ValueError:
+        raise UsageError("contacts must be addresses of this network", code="invalid-field") from None
     return DraftWeighed(
         needs_of(node, judge, subject, now),
-        [output.payee.hex() for output in spend.outputs if book.paid_before(output.payee, b"")],
+        payees,
         "policy-frozen" in judge.judge(subject, NO_REPLIES, now).codes,
         _duplicate_signed_s(answered(), subject),
         earlier_fee_sats,

@@ -20,9 +20,16 @@ export function el(tag, props = {}, ...children) {
 // Falsy children are skipped, so callers can write `condition && node`.
 const nodes = (all) => all.flat(Infinity).filter((one) => one !== null && one !== undefined && one !== false && one !== "");
 
+const inGroups = (text) => text.match(/^node:|^offer:|.{1,4}/gu) ?? [];
+
 // Show an address in groups of four, spaced by CSS only, so that it is copied and read aloud as one string.
-export const address = (text) =>
-  el("span", { class: "address" }, (text.match(/^node:|^offer:|.{1,4}/gu) ?? []).map((four) => el("span", {}, four)));
+export const address = (text) => el("span", { class: "address" }, inGroups(text).map((four) => el("span", {}, four)));
+
+// The same, with the groups marked in which it differs from another address.
+export function addressBeside(text, other) {
+  const others = inGroups(other);
+  return el("span", { class: "address" }, inGroups(text).map((four, at) => el("span", {}, four === others[at] ? four : el("mark", {}, four))));
+}
 
 // Show a view's main amount in both units, sized to fit on one line. Only one that is merely reported `mayHide`.
 export function amount(number, { sign = "", mayHide = false } = {}) {

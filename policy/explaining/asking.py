@@ -16,6 +16,7 @@ from policy.judging.facts import Facts
 from policy.judging.granting import covering, left_of
 from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
+from policy.judging.rescuing import is_rescue
 from policy.judging.used_up import restored_budget
 from policy.profile.actions import Action
 from policy.profile.profile import Clause, Profile, Tier
@@ -33,7 +34,7 @@ was restored. That may last for `after_date_ms` from when the date is confirmed.
 `why` is `grant` if a grant covers the spend, so that only a phone asks, and `grant-clock` if it would with a confirmed
 clock. Both have the `grant`'s name, `left_sats` and `left_payments`. `grant-used` means that the grants of the
 paid offer are used up, over, revoked or possibly lost. `frozen` means that the wallet is frozen, and the spend
-pays only the wallet itself.
+pays only the wallet itself. `removed` means that a payee was removed, which no tier or grant pays unasked.
 """
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
@@ -46,10 +47,12 @@ _ONLY_THE_CHAIN: tuple[list[Cause], ...] = ([{"why": "balance"}], [{"why": "chai
 
 def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
     """Return what keeps a spend out of the nearest tier that would ask for less, or for nothing."""
-    if granted := _granted(profile, facts):
+    pays_removed = facts.removed and not is_rescue(profile, facts.spend)
+    causes: list[Cause] = [{"why": "removed"}] if pays_removed else []
+    if not causes and (granted := _granted(profile, facts)):
         return [granted]
-    is_used = facts.needs_grant and covering(profile, facts).grant is None
-    causes: list[Cause] = [{"why": "grant-used"}] if is_used else []
+    if facts.needs_grant and covering(profile, facts).grant is None:
+        causes.append({"why": "grant-used"})
     if facts.frozen and facts.stays_in_wallet:
         causes.append({"why": "frozen"})
     for layer, tier in _matching(profile, facts):

@@ -20,7 +20,16 @@ from cluster.features.pairing.protocol.gateway import DONE
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.phone_requests import open_result, write_result
-from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
+from taproot import (
+    Coin,
+    Network,
+    OutPoint,
+    Payment,
+    WalletPath,
+    address_to_script,
+    build_psbt,
+    script_to_address,
+)
 from taproot.uri import read_link
 
 FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
@@ -133,13 +142,21 @@ def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
         "name": "Ann",
         "note": "May",
         "is_invoice": False,
-        "is_first": True,
     }
     draft = app.act("draft", **RENT, name="Landlord")
     speeds = app.act("fees", **RENT)["speeds"]
     assert [speed["within"] for speed in speeds] == [2, 6, 144]
     assert speeds[0]["fee_sats"] > speeds[1]["fee_sats"] == draft["fee_sats"] > speeds[2]["fee_sats"]
-    assert draft["payments"] == [{"to": MINER, "amount_sats": 40_000, "is_first": True, "is_own": False}]
+    assert draft["payments"] == [
+        {
+            "to": MINER,
+            "amount_sats": 40_000,
+            "unverified_name": "Landlord",
+            "is_first": True,
+            "status": "new",
+            "attention": 2,
+        }
+    ]
     assert draft["needs"] == {
         "nodes": 2, "others": ["node0", "node2"], "required": [], "people": [], "people_needed": 0, "own": "approve",
         "own_codes": [], "me": "node1", "tier": "any", "asks_owner": True,
@@ -167,7 +184,33 @@ def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
     assert {one["node"] for one in done["approvals"] if one["decision"] == "approve"} == {"node0", "node1"}
     payees = app.act("payees", wallet="vault")["payees"]
     assert [(one["to"], one["name"]) for one in payees] == [(MINER, "Landlord"), (FRIEND, "")]
-    assert not app.act("read-payee", wallet="vault", to=MINER)["is_first"]
+    [known] = app.act("draft", **RENT | {"amount": "41000 sat"})["payments"]
+    assert (known["status"], known["name"], known["times_paid"]) == ("contact", "Landlord", 1)
+
+
+def test_a_links_label_is_a_claim_that_is_compared_with_the_owners_own_names(app):
+    confirm(app, app.act("draft", **RENT, name="Garage"))
+    stranger = script_to_address(b"\x00\x14" + b"s" * 20, Network.REGTEST)
+    draft = app.act("draft", wallet="vault", to=f"bitcoin:{stranger}?amount=0.0001&label=garage")
+    [paid] = draft["payments"]
+    assert (draft["named_by"], paid["status"], paid["unverified_name"]) == ("link", "new", "garage")
+    assert paid["namesake"] == {"status": "contact", "to": MINER, "name": "Garage"}
+
+
+def test_a_typed_name_is_saved_only_once_its_payment_is_signed_and_can_be_forgotten(app):
+    def saved():
+        app.act("holdings", wallet="vault", fresh=True)
+        return [payee["name"] for payee in app.act("payees", wallet="vault")["payees"] if payee["last_ms"]]
+
+    app.world.stop("node0")
+    waiting = confirm(app, app.act("draft", **RENT | {"amount": "41000 sat"}, name="Wrong"))
+    assert saved() == []
+    confirm(app, app.act("draft-cancel", wallet="vault", payment=waiting["id"]))
+    app.world.restart("node0")
+    confirm(app, app.act("draft", **RENT, name="Landlord"))
+    assert saved() == ["Landlord"]
+    app.act("forget-payee", wallet="vault", to=MINER)
+    assert saved() == []
 
 
 def test_a_saved_name_comes_before_a_lightning_address(app):

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from worlds.spends import STRANGER, payment
 
 from cluster.protocol.requests.match_words import request_words
-from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.subject import request_number
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
@@ -85,14 +84,14 @@ def test_all_that_decides_an_approval_fits_the_smallest_screen(handler, looked):
     at.worker.goes_on(lambda: restart_without_the_third_device(at))  # this adds the date
     psbt = payment(at.wallet, script=STRANGER, amount_sats=723_456, coins=8, fee_sats=9_000)
     [output] = read_spend(psbt, at.wallet.public).outputs_to_others
-    view = at.asks(psbt=psbt, note=write_note("W" * 200, {output.index: "M" * 100}, ""))
+    view = at.asks(psbt=psbt, note="W" * 200, names={output.index: "M" * 100})
     at.phone.resize(360, 640)
     for part in (
         "723456sat",
         "MMM",
         "WWW",
         "notverified",
-        "Addressnewtothisdevice",
+        "Newaddress",
         output.address,
         "9000sat",
     ):
@@ -233,7 +232,8 @@ def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -
     """Random spends: the screen is read, the owner agrees, and another library reads the signed transaction."""
     at, random = handler(ASKS), Random(17)
     for number in range(int(os.environ.get("ASSENT_SHOWN", "8"))):
-        forms = [b"\x00\x14" + random.randbytes(20), b"\x00\x20" + random.randbytes(32), STRANGER]
+        taproot = b"\x51\x20" + random.randbytes(32)
+        forms = [b"\x00\x14" + random.randbytes(20), b"\x00\x20" + random.randbytes(32), taproot]
         forms += [
             b"\xa9\x14" + random.randbytes(20) + b"\x87",
             b"\x76\xa9\x14" + random.randbytes(20) + b"\x88\xac",
@@ -254,7 +254,7 @@ def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -
         )
         view = at.asks("<img src=x> \u202e", psbt=psbt)
         at.phone.unfold()
-        shown = "".join(at.phone.text.split()).replace("Addressnewtothisdevice", "")
+        shown = "".join(at.phone.text.split())
         at.phone.press("Approve")
         at.phone.sees("You approved it")
         at.send("home", view)
@@ -267,12 +267,11 @@ def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -
         ]
         sent, total = sum(sats for sats, _ in others), sum(one.value for one in outputs)
         note = "Note:[^”]*”Writtenbytherequester,notverified"
-        payees = (
-            note + others[0][1]
-            if len(others) == 1
-            else f"To{len(others)}payees" + "".join(f"{sats}sat{to}" for sats, to in others) + note
-        )
-        found = re.search(rf"\D{sent}sat([\d.]+)BTC{payees}Networkfee{held - total}sat", shown)
+        # Every address is new, so the largest comes first.
+        rows = "".join(f"{sats}satNewaddress{to}" for sats, to in sorted(others, reverse=True))
+        lead = f"To{len(others)}payees" if len(others) <= 3 else "Check4ofthese4payees[^:]*:"
+        payees = f"Newaddress{others[0][1]}" if len(others) == 1 else lead + rows
+        found = re.search(rf"\D{sent}sat([\d.]+)BTC{payees}{note}Networkfee{held - total}sat", shown)
         assert found, shown
         assert Decimal(found[1]) * 10**8 == sent
         assert re.findall(r"Change(\d+)sat", shown) == ([str(total - sent)] if total > sent else [])

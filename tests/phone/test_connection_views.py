@@ -84,7 +84,7 @@ def test_a_gateway_that_rejects_the_phone_is_not_shown_as_connected_at_each_try(
         (RESCUE, STRANGER, "home-client", "Rescue address in this device's rules"),
         (RESCUE, b"\x00\x14" + bytes(20), "home-client", "does not pay only the rescue address"),
         (SOLO, STRANGER, "home-client", "knows no rescue address"),
-        (SOLO, STRANGER, "", "Address new to this device"),
+        (SOLO, STRANGER, "", "New address"),
     ],
     ids=["own", "other", "none", "no-rescue"],
 )
@@ -95,7 +95,7 @@ def test_only_the_phones_own_policy_names_a_rescue_address(
     at.asks(psbt=payment(at.wallet, script=script, amount_sats=600_000, coins=8), note="rescue")
     at.phone.reads(text)
     is_own = request.node.callspec.id == "own"
-    assert ("Rescue address in" in at.phone.text) == is_own != ("Address new" in at.phone.text)
+    assert ("Rescue address in" in at.phone.text) == is_own != ("New address" in at.phone.text)
     assert ("connected for a rescue" in at.phone.text) == (bool(rescuer) and not is_own)
     looked(at.phone, f"app-rescue-{request.node.callspec.id}")
 

@@ -169,7 +169,7 @@ def test_approvals_and_grants_say_what_is_proven(handler, looked):
         ("blinded", ordered("", key, "", True), "", "names nobody"),
     ):
         to = f"offer:{offer_id}" if invoice.offer_id else f"node:{key}"
-        payments = [{"to": to, "amount_sats": 600_000, "is_first": True, "unverified_name": name}]
+        payments = [{"to": to, "amount_sats": 600_000, "status": "new", "unverified_name": name}]
         why = [{"why": "grant-used" if invoice.offer_id else "people"}]
         request |= {"channel_payment": to_builtins(invoice), "payments": payments, "asked_because": why}
         at.opens("approval", id=request["id"])

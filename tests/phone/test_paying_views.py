@@ -13,7 +13,7 @@ from cluster.errors import PeerError, UsageError
 
 FEES = {2: 465, 6: 310, 144: 233}
 DRAFT = {
-    "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000, "is_first": True}],
+    "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000, "status": "new"}],
     "invoices": [], "sent_sats": 600_000, "fee_sats": 310, "change_sats": 99_690, "warnings": [], "notices": [],
     "paid_s": 0, "note": "Rent", "earlier": None, "coins": 7, "labels": ["old savings", "exchange"], "more_labels": 3,
     "needs": {"nodes": 2, "others": ["home", "offline"], "people": [], "people_needed": 0, "own": "approve"},

@@ -246,7 +246,7 @@ def test_a_request_to_pay_through_channels_shows_a_fee_cap_and_no_transaction(at
         at.asks()
         [request] = ask({"do": "pending"})["pending"]
     ordered = to_builtins(InvoiceOrdered(600_000_000, 6_000_500, "A bicycle", "11" * 32))
-    payee = [{"to": f"node:{channels.OPEN.peer}", "amount_sats": 600_000, "is_first": True}]
+    payee = [{"to": f"node:{channels.OPEN.peer}", "amount_sats": 600_000, "status": "new"}]
     request |= {
         "channel_payment": ordered,
         "payments": payee,

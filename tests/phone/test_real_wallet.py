@@ -55,7 +55,7 @@ def test_errors_stand_at_their_field_and_a_large_payment_is_followed_until_it_is
     phone.type("To", f"bitcoin:{MINER}?amount=1.5&label=Garage&message=Car")
     phone.type("Amount", "")
     phone.press("Continue")
-    phone.reads("Address new to this device")
+    phone.reads("New address")
     assert "150000000sat1.50BTCTo“Garage”Note:“Car”" in "".join(phone.text.split())
     phone.press("Send")
     phone.at("payment")
@@ -95,7 +95,7 @@ def test_errors_stand_at_their_field_and_a_large_payment_is_followed_until_it_is
     phone.press("Max")
     phone.press("Continue")
     phone.sees("Send this payment?")
-    assert "new to this device" not in phone.text
+    assert "New address" not in phone.text
 
 
 def test_an_alarm_follows_a_refused_payment_that_others_sign(real, looked):

@@ -20,7 +20,7 @@ def test_approve_follows_all_payees_and_their_unverified_names(handler, looked):
     )
     outputs = {output.script_pubkey: output for output in read_spend(psbt, at.wallet.public).outputs}
     names = {outputs[OTHER].index: "<b>Ben</b>”\u202e"}
-    at.send("home", at.asks(psbt=psbt, note=write_note("wages | March", names, "anna-phone")))
+    at.send("home", at.asks(psbt=psbt, note=write_note("wages | March", "anna-phone"), names=names))
     at.phone.resize(360, 640)
     assert (
         at.phone.run(TOP % ".acts .yes")
@@ -31,7 +31,9 @@ def test_approve_follows_all_payees_and_their_unverified_names(handler, looked):
     looked(at.phone, "approval-two-payees", everywhere=True)
     payees = at.phone.run("[...document.querySelectorAll('.payees li')].map((item) => item.textContent)")
     [named] = [text for text in payees if "Ben" in text]
-    assert 'To “<b>Ben</b>"\\u{202e}”' in named and named.endswith(outputs[OTHER].address)
+    assert named.endswith(
+        f'{outputs[OTHER].address}The requester says: “<b>Ben</b>"\\u{{202e}}” (unverified)'
+    )
     at.phone.unfold()
     at.phone.reads("Approved by home")
     assert "The owner of “phone” or “offline” must approve" in at.phone.text
@@ -41,7 +43,7 @@ def test_approve_follows_all_payees_and_their_unverified_names(handler, looked):
 
 def test_an_app_is_named_before_the_details_are_unfolded(handler):
     at = handler()
-    at.send("home", at.asks(note=write_note("", {}, "app lnbits")))
+    at.send("home", at.asks(note=write_note("", "app lnbits")))
     at.phone.reads("The requester says it was entered on “app lnbits”")
 
 

@@ -101,7 +101,7 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
                 return at, request
 
             at, request = asked("first")
-            phone.reads("To “Acme”")
+            phone.reads("The requester says: “Acme”")
             looked(phone, "treasurer-asked")
             phone.press("Approve")
             phone.sees("You approved it")

@@ -249,5 +249,4 @@ def test_a_device_without_a_node_or_an_approver_proposes_no_payee(page):
 
 def test_a_draft_says_that_an_address_is_the_wallets_own(page, pocket):
     drafts = [page("draft", to=to, amount="9000 sat") for to in (pocket("receive")["address"], BEN)]
-    marks = [(paid["is_own"], paid["is_first"]) for draft in drafts for paid in draft["payments"]]
-    assert marks[0] == (True, False) and not marks[1][0]
+    assert [paid["status"] == "ours" for draft in drafts for paid in draft["payments"]] == [True, False]

@@ -74,7 +74,7 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
             look(ben, f"treasurer-{view}")
         assert "first device" not in ben.text and "out of date" not in ben.text
     ben.press("Review")
-    ben.reads("Address new to this device")
+    ben.reads("New address")
     confirms(ben, "ben")
     ben.reads("It now waits only for a delay")
     look(ben, "only-a-delay")
@@ -87,7 +87,7 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
     look(ann, "lapsed")
     ann.press("Review")
     ann.reads("Your earlier approval no longer counts")
-    assert "new to this device" not in ann.text and "Your approval counts for 24 hours, until" in ann.text
+    assert "Your approval counts for 24 hours, until" in ann.text
     look(ann, "lapsed-review")
     confirms(ann, "ann")
     ann.reads("The approval of ben no longer counts")

@@ -110,11 +110,11 @@ def picture(page, name):
 
 def test_the_review_says_whose_rules_it_gives_and_that_an_address_is_the_wallets_own(page):
     needs = DRAFT["needs"] | {"people": ["anna", "ben"], "people_needed": 2, "is_only_own": True}
-    own = [DRAFT["payments"][0] | {"is_own": True}]
+    own = [DRAFT["payments"][0] | {"status": "ours", "name": "savings"}]
     opens(page, "review", DRAFTS["review"] | {"needs": needs, "payments": own})
     page.reads("These are only this device's rules")
     assert "This device also needs the approval of 2 treasurers" in page.text
-    assert "This wallet's own address" in page.text
+    assert "Our wallet “savings”" in page.text
     picture(page, "own-rules")
 
 

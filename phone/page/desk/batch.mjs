@@ -1,16 +1,14 @@
 // One payment to all payees of a CSV file. Python reads the file and checks the draft; this only shows them.
 import { fiat, money, price } from "../amounts.mjs";
-import { address, amount, button, card, details, el, facts, field, notice, typed } from "../dom.mjs";
+import { amount, button, card, details, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { chosenDays, expiry, expiryChoice } from "../views/expiry.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
 import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
-import { claim, coinRows, detailRows, feeRows, mark, totalRow, warnings } from "../views/spend.mjs";
+import { claim, coinRows, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
+import { payeeList } from "../views/who.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
-import { table } from "./table.mjs";
-
-const COLUMNS = [["name", "desk.column.payee"], ["long", "desk.entry.address"], ["sum", "desk.column.amount"]];
 
 // The reader's own line, which names the row. The catalogue's text for its code would not.
 const readersLine = (line) => visible(line).replace(/`([^`]*)`/g, (_, text) => t("text.quoted", { text })).replace(/(?<=\d)_(?=\d{3}(?:_\d{3})* ?sat)/g, "\u202f");
@@ -65,11 +63,7 @@ function repeated(app, { earlier, order }) {
   };
 }
 
-const rowsOf = ({ rows, payments }) => table(COLUMNS, rows.map(({ line, name }, at) => [
-  [name ? el("bdi", {}, visible(name)) : el("span", { class: "soft" }, t("desk.payees.unnamed")), el("small", {}, t("desk.batch.line", { line }))],
-  [address(payments[at].to), mark(payments[at])],
-  el("b", {}, money(payments[at].amount_sats)),
-]));
+const rowsOf = ({ rows, payments }) => payeeList(payments.map((paid, at) => ({ ...paid, line: rows[at].line })), { source: "file" });
 
 export async function batchReview(app, one) {
   if (!one.payments) return repeated(app, one);

@@ -5,6 +5,7 @@ import { upgradeCard } from "../views/limits.mjs";
 import { matchesQuery, nodePolicies } from "../views/node-rules.mjs";
 import { proposalTitle, standing } from "../views/payee-proposal.mjs";
 import { removeButton } from "../views/remove-payee.mjs";
+import { forgetButton } from "../views/send.mjs";
 import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
 import { policyPayeesCard } from "./policy-payees.mjs";
@@ -38,7 +39,7 @@ function listing(app, all) {
     [one.name ? el("bdi", {}, visible(one.name)) : el("span", { class: "soft" }, t("desk.payees.unnamed")), el("small", {}, origin(app, one))],
     address(one.to),
     ...(hasRules ? [[pill(TONES[one.rules], t(`desk.payees.rules.${one.rules || "none"}`)), one.rules === "listed" && removeButton(app, one.to, one.name)]] : []),
-    one.rules !== "blocked" && payButton(app, one),
+    [one.rules !== "blocked" && payButton(app, one), forgetButton(app, app.wallet, one, () => app.again())],
   ]));
 }
 

@@ -8,6 +8,7 @@ import { precedents } from "../views/spend.mjs";
 import { stillLines } from "../views/still.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
 import { moreButton, waiting } from "../views/waiting.mjs";
+import { inBrief, reportedPayees } from "../views/who.mjs";
 import { asker, grouped, moment, quoted, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 
@@ -32,11 +33,14 @@ function progress(answers, isAsked) {
   ].filter(Boolean);
 }
 
-// A name is the requester's own word, so it stands in quotes and never without the address.
+// A name is the requester's own word, so it never heads a row.
 function payee(paid, unlisted) {
-  if (paid.length > 1) return el("b", {}, t("desk.payee-count", { count: paid.length, number: grouped(paid.length) }));
-  const [{ name, to } = {}] = paid, place = to && abridged(visible(to));
-  return name ? [el("b", {}, el("bdi", {}, quoted(name))), " ", el("span", { class: "soft" }, place)] : el("b", {}, place || unlisted);
+  const { words, claim, needsCheck } = inBrief(paid);
+  const place = paid.length > 1 ? !words && t("desk.payee-count", { count: paid.length, number: grouped(paid.length) }) : abridged(visible(paid[0]?.to ?? ""));
+  return [
+    el("span", { class: "payee" }, el("b", { class: needsCheck && "to-check" }, words || place || unlisted), words && place && [" ", el("span", { class: "soft" }, place)]),
+    claim,
+  ];
 }
 
 // Only `by` has signed the request. `origin`, the names and `note` are its own words.
@@ -44,7 +48,7 @@ function item({ otherWallet, proof, sats, by, origin, paid, note, answers, isAsk
   const from = t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) });
   return el("li", { class: isAsked && "asks" },
     el("span", { class: "lines" },
-      el("span", { class: "payee" }, proof ? el("b", {}, proofTitle(proof)) : payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody"))),
+      proof ? el("span", { class: "payee" }, el("b", {}, proofTitle(proof))) : payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody")),
       el("small", {}, from, note && [" · ", el("bdi", {}, quoted(note))]),
       otherWallet && el("small", {}, t("desk.request.wallet", { wallet: otherWallet })),
       flags.length > 0 && el("b", { class: "flags" }, flags.join(" · "))),
@@ -59,14 +63,14 @@ async function ofRequest(app, one, isAsked, members) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
     proof: one.proof, sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one, members), isAsked, untilMs: one.expires_at_ms,
-    otherWallet: wallet !== app.wallet && wallet, flags: precedents(one), paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
+    otherWallet: wallet !== app.wallet && wallet, flags: precedents(one), paid: one.payments ?? [],
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });
 }
 
 const ofPayment = (app, one) => item({
   sats: one.sent_sats, by: app.firstDevice, origin: one.device, note: one.note, answers: one.approvals.length > 0 && answersIn(one), untilMs: one.deadline_ms,
-  paid: one.outputs.map(({ address: to, name }) => ({ to, name })),
+  paid: reportedPayees(one),
   act: button(t("desk.request.show"), () => app.openPayment(app.wallet, one.id), "quiet small"),
 });
 

@@ -11,7 +11,8 @@ import refusals from "./en/refusals.mjs";
 import settings from "./en/settings.mjs";
 import system from "./en/system.mjs";
 import wallet from "./en/wallet.mjs";
+import who from "./en/who.mjs";
 
 export const locale = "en-GB";
 
-export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...proofs, ...refusals, ...settings, ...system, ...wallet };
+export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...proofs, ...refusals, ...settings, ...system, ...wallet, ...who };

@@ -11,10 +11,11 @@ import { remember } from "./payment-facts.mjs";
 import { proofApproval, typedNumber } from "./proof.mjs";
 import { askedLead, awaitedRoles, whyAsked } from "./reasons.mjs";
 import { isRefusedElsewhere, overruling } from "./refusing.mjs";
-import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, requestProof, totalRow, warnings } from "./spend.mjs";
+import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, precedents, requestProof, totalRow, warnings } from "./spend.mjs";
 import { budgetLines, needsDevices, stillLines, tripLines } from "./still.mjs";
 import { answerLines, answersTo, nextEnd } from "./timeline.mjs";
 import { pendingWith } from "./waiting.mjs";
+import { nameClaim } from "./who.mjs";
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
 
@@ -67,12 +68,12 @@ function demands(app, one, answers) {
 function more(app, one, answers) {
   const says = one.requester_says ?? {};
   return details(
-    one.payments.length === 1 && claim("spend.name", one.payments[0].unverified_name),
+    one.payments.length === 1 && nameClaim(one.payments[0]),
     claim("spend.note", says.note),
     invoiceClaims(one),
     claim("approval.origin", says.origin),
-    says.more_names > 0 && el("p", { class: "claim" }, t("approval.more-names", { count: says.more_names })),
     facts([
+      [t("who.new"), one.payments.some((paid) => paid.status === "new") && t("who.new.why")],
       totalRow(one),
       ...detailRows(one),
       [t("offer.signer"), one.channel_payment?.offer_id && el("code", {}, one.channel_payment.signer)],
@@ -109,21 +110,23 @@ export async function approval(app, { id }, isOld) {
   const lasts = nextEnd(answers?.ends?.next_lasts_ms, one.expires_at_ms);
   const step = one.number ? "number" : isRefusedElsewhere(one) && "overrule";
   const look = `${isRefusedElsewhere(one) ? "no" : "yes"} whole`;
+  const terms = [demands(app, one, answers).map((line) => el("small", {}, line)), lasts && el("small", {}, lasts), await grantNote(app, one)];
+  // What has changed in a batch must be on the first screen, so the rest follows it, and a short line announces any warning.
+  const leadsWithPayees = payments.length > 1 && payments.some((paid) => paid.attention), cautions = warnings(one);
   return {
     title: t(one.is_own ? "approval.title.own" : "approval.title", { name: asker(one.client) }),
-    lead: askedLead(one),
+    lead: !leadsWithPayees && askedLead(one),
     back: app.home,
     small: true,
     body: [
       app.isCutOff && notice("warn", t("line.answer-kept")),
       warning,
-      warnings(one),
+      leadsWithPayees ? cautions && notice("bad", precedents(one).join(" · ") || t("approval.warning-below")) : cautions,
       await fundingNote(app, one),
-      demands(app, one, answers).map((line) => el("small", {}, line)),
-      lasts && el("small", {}, lasts),
-      await grantNote(app, one),
+      !leadsWithPayees && terms,
       card(payees({ ...one, payments }, requesterSays(one)), requestProof(one), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
+      leadsWithPayees && [cautions, el("small", {}, askedLead(one)), terms],
       more(app, one, answers),
     ],
     acts: [

@@ -5,8 +5,10 @@ import { t } from "../text.mjs";
 import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
 import { proofTitle } from "./proof-text.mjs";
+import { claim } from "./spend.mjs";
 import { stagesOf, toneOf } from "./stages.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
+import { inBrief, reportedPayees } from "./who.mjs";
 
 const ICONS = { in: "in", out: "out", moved: "check", open: "clock", stopped: "cross" };
 const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee", moving: "history.fee" };
@@ -17,9 +19,15 @@ const titleOf = (count, name, note) => (count > 1 ? [t("spend.batch", { count })
 
 const titleOfPayment = ({ outputs, note }) => titleOf(outputs.length, outputs[0]?.name, note);
 
+// What waits is headed by what this device knows, and never by the requester's words.
+function brief(payments, note) {
+  const { words, claim: name } = inBrief(payments);
+  return { known: words, title: titleOf(payments?.length), claims: [name, claim("spend.note", note)] };
+}
+
 function ofRequest(one) {
-  const title = one.proof ? proofTitle(one.proof) : titleOf(one.payments?.length, one.payments?.[0]?.unverified_name, one.requester_says?.note);
-  return { request: one, sats: one.sent_sats, title, isProof: Boolean(one.proof), args: { request: one.id } };
+  const named = one.proof ? { title: proofTitle(one.proof) } : brief(one.payments, one.requester_says?.note);
+  return { request: one, sats: one.sent_sats, ...named, isProof: Boolean(one.proof), args: { request: one.id } };
 }
 
 // The first device does not say "refused here" or "waiting for you", so a waiting payment is looked up on this device.
@@ -28,7 +36,8 @@ async function ofPayment(app, payment, asked) {
   const id = payment.request_id, isAsked = asked.has(id);
   const [request] = asked.leftOut.includes(id) || !id ? [] : (await app.ask({ do: "find", prefix: id })).found;
   const stage = isAsked ? "asked" : payment.stage;
-  return { stage, request, report: payment, isAsked, sats: payment.sent_sats, title: titleOfPayment(payment), atMs: payment.created_ms, args: { id: payment.id } };
+  const named = brief(request?.payments?.length > 0 ? request.payments : reportedPayees(payment), payment.note);
+  return { stage, request, report: payment, isAsked, sats: payment.sent_sats, ...named, atMs: payment.created_ms, args: { id: payment.id } };
 }
 
 // A cancellation is listed as the payment that it cancels.
@@ -56,14 +65,15 @@ export async function activity(app, held, requests = []) {
   return all.sort((one, other) => isOpen(other) - isOpen(one) || (other.atMs ?? Date.now()) - (one.atMs ?? Date.now()));
 }
 
-function item(app, wallet, { stage, sats, title, atMs, args, isOverruled, isProof }) {
+function item(app, wallet, { stage, sats, title, known, claims = [], atMs, args, isOverruled, isProof }) {
   const tone = toneOf(stage), sign = isHidden() ? "" : (SIGNS[tone] ?? "");
   return el("li", {}, el("button", { type: "button", class: `item ${tone}`, onclick: () => app.go("payment", { wallet, ...args }) },
     el("span", { class: "mark" }, icon(ICONS[tone])),
-    el("span", { class: "name" }, title ? el("bdi", {}, visible(title)) : t(UNNAMED[stage] ?? "history.payment")), " ",
+    el("span", { class: known ? "name whole" : "name" }, known || (title ? el("bdi", {}, visible(title)) : t(UNNAMED[stage] ?? "history.payment"))), " ",
     el(tone === "stopped" ? "s" : "span", { class: "sum" }, !isProof && `${sign}${hideable(sats)}`), " ",
     el("span", { class: isOverruled ? "status wrong" : "status" }, t(isOverruled ? "history.overruled" : isProof ? "text-proof.no-coins" : `stage.${stage}.short`)), " ",
-    atMs > 0 && el("time", {}, moment(atMs))));
+    atMs > 0 && el("time", {}, moment(atMs)),
+    claims.some(Boolean) && el("span", { class: "source" }, claims)));
 }
 
 export const activityList = (app, wallet, items) => el("ol", { class: "activity card" }, items.map((one) => item(app, wallet, one)));

@@ -23,6 +23,7 @@ import { frozenBanner, isForChannels } from "./safety.mjs";
 import { secondBanner } from "./second.mjs";
 import { precedents } from "./spend.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
+import { inBrief } from "./who.mjs";
 
 const LAST_PAYMENTS = 4;
 
@@ -37,7 +38,8 @@ export function waitingBanner(app, one) {
   if (one.kind !== "request") return proposalBanner(app, one);
   const title = one.proof ? t("text-proof.title", { name: asker(one.client) }) : paymentTitle(one);
   const text = [...precedents(one), t("home.asks.lead", { length: until(one.expires_at_ms) })].join(". ");
-  return banner("asks", title, text, () => app.go("approval", { id: one.id }));
+  const { words, claim } = inBrief(one.payments);
+  return banner("asks", title, [words && el("span", { class: "payee" }, words), claim, text], () => app.go("approval", { id: one.id }));
 }
 
 async function whyOffline(app) {

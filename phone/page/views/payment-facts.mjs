@@ -4,6 +4,7 @@ import { holdings } from "./balance.mjs";
 import { stagesOf } from "./stages.mjs";
 import { answersIn, answersTo } from "./timeline.mjs";
 import { pendingWith } from "./waiting.mjs";
+import { reportedPayees } from "./who.mjs";
 
 // The last details shown of each request, because a node keeps few once a request has ended.
 const requests = new Map();
@@ -60,13 +61,9 @@ async function sources(app, args) {
 // What this device parsed counts before what the first device says, unless the request is for a cancellation.
 function contents({ request, payment, entry }) {
   if (request?.payments && (request.payments.length > 0 || !payment)) {
-    const paid = request.payments.map((one) => ({ to: one.to, sats: one.amount_sats, name: one.unverified_name }));
-    return { sats: request.sent_sats, feeSats: payment?.fee_sats || request.fee_sats, paid, note: request.requester_says?.note };
+    return { sats: request.sent_sats, feeSats: payment?.fee_sats || request.fee_sats, paid: request.payments, note: request.requester_says?.note };
   }
-  if (payment) {
-    const paid = payment.outputs.map((one) => ({ to: one.address, sats: one.sats, name: one.name }));
-    return { sats: payment.sent_sats, feeSats: payment.fee_sats, paid, note: payment.note };
-  }
+  if (payment) return { sats: payment.sent_sats, feeSats: payment.fee_sats, paid: reportedPayees(payment), note: payment.note };
   if (!entry) return { paid: [] };
   const feeSats = entry.sats < 0 ? entry.fee_sats ?? 0 : 0;
   return { sats: Math.abs(entry.sats) - feeSats, feeSats, paid: [], note: entry.note };

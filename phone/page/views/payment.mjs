@@ -1,6 +1,6 @@
 // One payment or deposit: what has happened to the money, its timeline, and what the owner can do next.
 import { fiat, hideable, price } from "../amounts.mjs";
-import { address, amount, button, command, details, el, facts, notice } from "../dom.mjs";
+import { amount, button, command, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, moment, names, oneOf, quoted, remaining, short } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
@@ -17,8 +17,8 @@ import { hasStopped, isRefusedByOwner, isRefusedHere, toneOf } from "./stages.mj
 import { deviceActs, needsDevices, stillLines, stillOf } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
+import { payeeLines, payeeList } from "./who.mjs";
 
-const MOST_PAYEES = 3;
 const ALERTS = { disputed: "bad", "still-payable": "warn", held: "warn", "refused-here": "warn", "rules-refuse": "warn", "swap-refund-due": "warn" };
 
 const isOthersTurn = (one) => ["waiting", "approved", "replacing"].includes(one.stage);
@@ -128,12 +128,11 @@ const confirmations = ({ request, payment }) =>
   [refusalReceipts(request), receipts("payment.withdrawal", payment?.withdrawal?.confirmed, payment?.withdrawal?.unconfirmed)];
 
 function summary(one, value) {
-  const tone = toneOf(one.stage), shown = one.paid.length <= MOST_PAYEES ? one.paid : [];
+  const tone = toneOf(one.stage);
   return one.sats !== undefined && el("section", { class: `card summary ${tone}` },
     one.sats > 0 && amount(one.sats, { sign: tone === "in" ? "+" : "", mayHide: true }),
     value && tone !== "stopped" && el("small", {}, value),
-    one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
-    shown.map((paid) => payee(paid, one.paid.length > 1)),
+    one.paid.length > 1 ? payeeList(one.paid, { sum: hideable, isFolded: true }) : one.paid.map(onlyPayee),
     claim("spend.note", one.note),
     !one.payment && claim("spend.label", one.entry?.label),
     payeeTexts(one.payment?.payee_texts, one.invoice?.words),
@@ -143,7 +142,7 @@ function summary(one, value) {
     toneOf(one.stage) === "open" && one.isLive && el("p", { class: "match" }, el("small", {}, t("payment.match-words")), " ", el("b", {}, one.request.match_words)));
 }
 
-const payee = ({ to, sats, name }, withAmount) => [withAmount && el("b", {}, hideable(sats)), !/^offer:[0-9a-f]{64}$/.test(name) && claim("spend.name", name), to && address(to)];
+const onlyPayee = (paid) => payeeLines(/^offer:[0-9a-f]{64}$/.test(paid.unverified_name) ? { ...paid, unverified_name: "" } : paid, { sum: hideable });
 
 function cancellationFee({ stage, payment }) {
   const attempt = ["cancelling", "cancelled"].includes(stage) && payment.attempts.findLast((one) => one.role === "cancel");
@@ -156,7 +155,6 @@ export const numberCard = (number) =>
 function more(app, one) {
   const { request, txid } = one, mayRefuse = request?.state === "open" && !isRefusedHere(request) && !one.isAsked;
   return details(
-    one.paid.length > MOST_PAYEES && el("ol", { class: "payees" }, one.paid.map((paid) => el("li", {}, payee(paid, true)))),
     facts([
       [t("spend.total"), !one.isByChannel && toneOf(one.stage) === "out" && one.feeSats > 0 && hideable(one.sats + one.feeSats)],
       [t("spend.wallet"), one.wallet],

@@ -6,6 +6,7 @@ import { t } from "../text.mjs";
 import { ownRate, rateCard, withAnyRate } from "./own-rate.mjs";
 import { confirm, notices, redraft, whoApproves } from "./review.mjs";
 import { coinRows, detailRows, payees, totalRow, warnings } from "./spend.mjs";
+import { reportedPayees } from "./who.mjs";
 
 const bumpAt = async (app, { wallet, earlier }, rate) =>
   app.go("bump", { ...(await app.phone.act("draft-bump", { wallet, payment: earlier.id, rate })), rate }, { replace: true });
@@ -35,7 +36,7 @@ const bumpReview = (app, one) => ({
     one.from_amount && notice("warn", t("bump.from-amount", { amount: money(one.fee_sats - one.earlier_fee_sats) })),
     notices(one),
     warnings(one),
-    card(payees({ ...one, payments: one.payments.map((paid) => ({ ...paid, is_first: false })) }), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], ...coinRows(one), totalRow(one)]),
+    card(payees(one), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], ...coinRows(one), totalRow(one)]),
       ownRate(app, one, one.rate, (rate) => bumpAt(app, one, rate))),
     whoApproves(one),
     details(facts(detailRows(one))),
@@ -74,7 +75,6 @@ export function cancel(app, one) {
     await confirm(app, one);
     if (one.next) await redraft(app, one.next).catch((error) => { throw new Failure(t("resend.failed", { why: error.message })); });
   };
-  const payments = one.earlier.outputs.map((paid) => ({ to: paid.address ?? "", amount_sats: paid.sats, unverified_name: paid.name }));
   return {
     title: t(one.next ? "resend.title" : "cancel.title"),
     lead: t(one.next ? "resend.lead" : one.on_chain ? "cancel.on-chain" : "cancel.free"),
@@ -82,7 +82,7 @@ export function cancel(app, one) {
     body: [
       notices(one),
       warnings(one),
-      card(payees({ ...one.earlier, payments }), facts([[t("cancel.fee"), one.on_chain && money(one.fee_sats)], ...coinRows(one)])),
+      card(payees({ ...one.earlier, payments: reportedPayees(one.earlier) }), facts([[t("cancel.fee"), one.on_chain && money(one.fee_sats)], ...coinRows(one)])),
       one.on_chain && whoApproves(one),
     ],
     acts: [button(t("cancel.confirm"), carryOut, "wrong key"), button(t("cancel.keep"), app.back, "no")],

@@ -16,6 +16,7 @@ import { awaitsChain, isRefusedByOwner } from "./stages.mjs";
 import { budgetLine } from "./still.mjs";
 import { onComputer } from "./technical.mjs";
 import { nextEnd } from "./timeline.mjs";
+import { reportedPayees } from "./who.mjs";
 
 const SPEEDS = [2, 6, 144];
 
@@ -87,13 +88,12 @@ export const redraft = async (app, order) =>
 
 // An equal payment is on the network, so the owner must say that a second one is wanted.
 function repeated(app, { earlier, order }) {
-  const payments = earlier.outputs.map((one) => ({ to: one.address ?? "", amount_sats: one.sats, unverified_name: one.name }));
   const status = t(`stage.${earlier.stage}.short`);
   return {
     title: t("repeat.title"),
     lead: t("repeat.lead"),
     back: app.back,
-    body: [card(payees({ ...earlier, payments }), facts([[t("repeat.started"), moment(earlier.created_ms)], [t("repeat.status"), status]]))],
+    body: [card(payees({ ...earlier, payments: reportedPayees(earlier) }), facts([[t("repeat.started"), moment(earlier.created_ms)], [t("repeat.status"), status]]))],
     acts: [
       button(t("repeat.show"), () => app.go("payment", { wallet: order.wallet, id: earlier.id }, { replace: true })),
       earlier.kind !== "invoice" && button(t("repeat.again"), () => redraft(app, { ...order, again: true }), "no"),
@@ -122,7 +122,6 @@ export function speeds(app, one) {
 export async function review(app, one) {
   if (!one.payments) return repeated(app, one);
   const isInvoice = one.invoices.length > 0, doubt = isInvoice && (await clock(app, t("review.clock"), () => redraft(app, one.order)));
-  const named = { ...one, payments: one.payments.map((paid) => ({ ...paid, unverified_name: one.name ?? one.order.name })) };
   const value = fiat(one.sent_sats + one.fee_sats, await price(app)), isOffline = app.connection === "down" && !app.state.desk;
   return {
     title: t("review.title"),
@@ -134,7 +133,7 @@ export async function review(app, one) {
       one.earlier && notice("info", t("review.continues", { time: moment(one.earlier.created_ms), first: firstDevice() })),
       notices(one),
       warnings(one),
-      card(payees(named, [one.note !== one.invoices[0]?.words && claim("spend.note", one.note), invoiceClaims(one)])),
+      card(payees(one, [one.note !== one.invoices[0]?.words && claim("spend.note", one.note), invoiceClaims(one)], one.named_by)),
       card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([one.order.rate && !one.earlier && feeRows(one).at(-1), ...coinRows(one), totalRow(one)]), value && el("small", {}, value), expiry(one)),
       !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),

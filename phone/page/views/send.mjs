@@ -50,6 +50,14 @@ async function pasted() {
 
 const abridged = (to) => `${to.slice(0, 8)}…${to.slice(-8)}`;
 
+// Only a payee that was paid from this device can be forgotten here.
+export function forgetButton(app, wallet, { to, name, last_ms: paidMs }, done) {
+  if (!paidMs) return false;
+  const made = button(t("send.forget"), async () => { await app.phone.act("forget-payee", { wallet, to }); await done(made); }, "quiet small");
+  made.ariaLabel = t("send.forget.whom", { name: visible(name) || to });
+  return made;
+}
+
 // Continue waits for this, or a quick tap would lose a link's message. It also reports any error.
 let reading;
 
@@ -63,10 +71,18 @@ function payeeCard(app, { wallet, to }, known) {
     document.querySelector(".known").closest("details").open = false;
     await take(() => one.to, one.name)();
   }, "quiet known");
+  const dropRow = ({ parentElement: row }) => {
+    const fold = row.closest("details");
+    row.remove();
+    const count = fold.querySelectorAll(".known").length;
+    if (count) fold.querySelector("summary").textContent = t("send.known", { count });
+    else fold.remove();
+  };
+  const knownRow = (one) => el("div", { class: "pair" }, choose(one), forgetButton(app, wallet, one, dropRow));
   return card(
     field("to", t("send.to"), "", { value: to, placeholder: t(app.state.desk ? "desk.send.to.hint" : "send.to.hint"), oninput }),
     el("div", { class: "side-by-side" }, button(t("send.paste"), take(pasted), "quiet small"), button(t("send.scan"), take(scan), "quiet small")),
-    known.length > 0 && folded(t("send.known", { count: known.length }), known.map(choose)));
+    known.length > 0 && folded(t("send.known", { count: known.length }), known.map(knownRow)));
 }
 
 // Max holds as long as the field shows what it wrote.

@@ -1,9 +1,10 @@
 // The parts of a transaction that this device has parsed itself: payees, fee, change and warnings.
 import { money, moneyMsat } from "../amounts.mjs";
-import { address, amount, el, icon, notice } from "../dom.mjs";
+import { amount, el, icon, notice } from "../dom.mjs";
 import { locale, rich, t } from "../text.mjs";
 import { grouped, length, moment, plain, quoted, until } from "../words.mjs";
 import { lockWarning } from "./lock-time.mjs";
+import { payeeLines, payeeList } from "./who.mjs";
 
 // A text that nobody has checked. `key` names a catalogue entry with the placeholder {text}.
 export const claim = (key, text) => text && el("p", { class: "claim" }, rich(key, { text: el("bdi", {}, quoted(text)) }));
@@ -15,23 +16,11 @@ export const payeeTexts = (texts, words) => texts && [
   claim("spend.payee-link", texts.url),
 ];
 
-const ownMark = (text) => el("p", { class: "first own" }, icon("check"), text);
-
-const firstTime = ({ is_first: isFirst, to }) => isFirst && el("p", { class: "first" }, icon("warn"), t({ node: "lightning.first", offer: "offer.first" }[to.split(":")[0]] ?? "spend.first"));
-
-export const mark = (payee) => (payee.is_rescue ? ownMark(t("rescue.own")) : payee.is_own ? ownMark(t("review.own-address")) : firstTime(payee));
-
-// The amount and each payee. `about` stands between the amount and the address, or after a list.
-export function payees({ payments, sent_sats: sent }, about) {
+// The amount and each payee. `about` has the other texts of `source`, who gave the payees' names.
+export function payees({ payments, sent_sats: sent }, about, source) {
   if (payments.length === 0) return [el("p", { class: "amount" }, t("spend.nobody")), el("p", {}, t("spend.nobody.lead")), about];
-  const name = (one) => claim("spend.name", one.unverified_name);
-  if (payments.length === 1) return [amount(sent), el("div", { class: "claims" }, name(payments[0]), about), mark(payments[0]), address(payments[0].to)];
-  return [
-    amount(sent),
-    el("p", { class: "soft" }, t("spend.payees", { count: payments.length })),
-    el("ol", { class: "payees" }, payments.map((one) => el("li", {}, el("b", {}, money(one.amount_sats)), name(one), mark(one), address(one.to)))),
-    el("div", { class: "claims" }, about),
-  ];
+  if (payments.length === 1) return [amount(sent), payeeLines(payments[0], { source, claims: about })];
+  return [amount(sent), payeeList(payments, { source }), el("div", { class: "claims" }, about)];
 }
 
 export function feeRows({ fee_sats: fee, sent_sats: sent, invoices, channel_payment: ordered }) {

@@ -41,6 +41,12 @@ def test_a_used_budget_says_when_some_of_it_is_free_again():
     assert [cause["more_ms"] for cause in asked_because(profile(text), made)] == [23 * 3_600_000]
 
 
+def test_a_removed_payee_is_the_cause_although_a_tier_would_pay_it_unasked():
+    text = PROFILE.partition("tiers:")[0] + TIERS.replace("ASK", "ask")
+    made = facts(spend(outputs=(output(0, 500, STRANGER), change())), removed=frozenset([STRANGER]))
+    assert asked_because(profile(text), made) == [{"why": "removed"}]
+
+
 def test_treasurers_are_named_after_it():
     assert causes(5_000, STRANGER, then="{ask: {people: {treasurer: 2}}}")[1:] == [{"why": "people"}]
 

@@ -53,6 +53,8 @@ async def _use_wallet(name: str, phone: Phone, call: Call) -> dict[str, object]:
             answer = paying.read_payee(act.wallet, act.to)
         case wallet_acts.GetPayees():
             answer = paying.payees(act.wallet)
+        case wallet_acts.ForgetPayee():
+            answer = paying.forget_payee(act)
         case _:
             answer = (
                 paying.answer(act)

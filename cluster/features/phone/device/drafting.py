@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.admin.draft_facts import known_payees, needs_of
+from cluster.admin.draft_facts import known_payees, needs_of, payees_of_draft
 from cluster.admin.draft_needs import DraftWeighed
 from cluster.admin.facts import called
 from cluster.admin.payee_requests import GetPayeeNames
@@ -65,7 +65,7 @@ class Drafting(Drafts):
         """Return what an address, link or invoice says. Its name and note are the payee's own words."""
         wallet = self._wallet(name)
         typed = Typed.payee(self._resolved(name, to), wallet.public.network)
-        return typed.payee_facts(has_paid=self._has_paid(wallet, typed.script))
+        return typed.payee_facts()
 
     async def payees(self, name: str) -> Facts:
         """Return the addresses that the owner paid from this phone, and those in its own policy."""
@@ -80,7 +80,7 @@ class Drafting(Drafts):
     def _resolved(self, wallet: str, to: str) -> str:
         """Return the address that the owner saved as `name@host`, or else `to`. Raise UsageError if that is unclear."""
         if may_be_label(typed := without_marks(to).strip()):
-            saved = OwnPayments(self.journal, self._wallet(wallet).wallet_id).stored.payees
+            saved = self._own(self._wallet(wallet)).stored.payees
             if len(found := [at for at, name, _ in saved if name_key(name) == name_key(typed)]) == 1:
                 return found[0]
             with at_field("to", problem="lightning"):
@@ -109,11 +109,9 @@ class Drafting(Drafts):
             earlier_fee_sats = earlier.fee_sats
         return DraftWeighed(
             needs_of(node.node, node.judge, subject, now),
-            [output.payee.hex() for output in spend.outputs if self._has_paid(wallet, output.payee)],
+            payees_of_draft(node.node, subject, self._contacts(wallet)),
             "policy-frozen" in node.judge.judge(subject, NO_REPLIES, now).codes,
-            0
-            if payee is None
-            else OwnPayments(self.journal, wallet.wallet_id).duplicate_signed_s(payee, spend),
+            0 if payee is None else self._own(wallet).duplicate_signed_s(payee, spend),
             earlier_fee_sats,
             refusals=refusals_of_draft(node.node, node.judge, subject, now),
         )
@@ -129,10 +127,6 @@ class Drafting(Drafts):
         draft_id = (shown.drafted.token if shown.subject is None else shown.subject.psbt_id).hex()
         self._offered = {draft_id: shown}
         return draft_id
-
-    def _has_paid(self, wallet: Wallet, payee: bytes) -> bool:
-        node = self.running
-        return isinstance(node, PhoneNode) and node.judge.book_of(wallet.wallet_id).paid_before(payee, b"")
 
     def _signed_spend(self, bump: Subject, txid: str) -> Spend:
         """Return the transaction `txid` from this phone's own records, if it is signed and `bump` may replace it.

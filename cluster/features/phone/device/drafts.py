@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from msgspec import structs, to_builtins
 
-from cluster.admin.draft_facts import spend_facts
+from cluster.admin.draft_facts import payees_of_draft, spend_facts
 from cluster.admin.draft_needs import DraftWeighed
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError, UsageError
 from cluster.features.phone.device import wallet_acts
@@ -21,6 +21,7 @@ from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.forms import form_rate, form_text
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
@@ -53,6 +54,12 @@ class Shown:
     is_sweep: bool = False
     refusals: tuple[str, ...] = ()
 
+    def named(self, paid: Sequence[SpendOutput], payees: Sequence[payloads.Payee]) -> Shown:
+        """Return the draft with the names that its request will give to these outputs."""
+        named = ((output, payee) for output, payee in zip(paid, payees, strict=True) if payee.name)
+        names = tuple(ClaimedName(output.index, payee.name) for output, payee in named)
+        return replace(self, subject=self.subject and replace(self.subject, names=names))
+
 
 class Drafts(ABC):
     """The page's acts up to the review of a draft. None of them needs the owner's proof or changes the wallet.
@@ -75,6 +82,11 @@ class Drafts(ABC):
                 return await self._draft_bump(act)
             case wallet_acts.DraftCancel():
                 return await self._draft_cancel(act)
+
+    async def forget_payee(self, act: wallet_acts.ForgetPayee) -> Facts:
+        """Forget an address that was paid from this device, and the name that the owner typed for it."""
+        await self._own(self._wallet(act.wallet)).forget(act.to)
+        return {}
 
     @abstractmethod
     def _wallet(self, name: str) -> Wallet:
@@ -152,9 +164,11 @@ class Drafts(ABC):
         if self._is_relayed and form.replaces not in ("", shown.subject.spend.txid_hex):
             self._check_resent(shown, shown.subject, form.replaces)
         shown = replace(shown, to="" if typed.is_invoice else typed.to, name=name, is_sweep=form.everything)
+        shown = shown.named([paid], [payee])
         weighed = self._weigh(shown, paid)
         paid_s = max(shown.drafted.paid_s, weighed.signed_s if weighed and self._is_relayed else 0)
-        return {**self._show(shown, [paid], weighed), "note": note, "name": payee.name, "paid_s": paid_s}
+        facts = self._show(shown, [paid], weighed) | {"named_by": "owner" if name else "link"}
+        return {**facts, "note": note, "name": payee.name, "paid_s": paid_s}
 
     async def _draft_bump(self, act: wallet_acts.DraftBump) -> Facts:
         """Draft a higher fee. The node checks another device's draft against the transaction that it saw signed."""
@@ -169,7 +183,7 @@ class Drafts(ABC):
             raise UsageError(
                 "this payment already has that fee; choose a higher one", code="replacement-fee-too-low"
             )
-        sweeps = OwnPayments(self.journal, shown.wallet.wallet_id).stored.sweeps
+        sweeps = self._own(shown.wallet).stored.sweeps
         shown = replace(shown, is_sweep=any(txid[::-1].hex() == payment.txid for txid in sweeps))
         weighed = self._weigh(shown, bumps=payment.txid if self._is_relayed else "")
         if not self._is_relayed:
@@ -195,7 +209,7 @@ class Drafts(ABC):
         return {**self._show(shown, (), self._weigh(shown)), "on_chain": shown.subject is not None}
 
     async def _prepare_confirmation(self, shown: Shown, at_ms: int) -> None:
-        """Remember a draft's payee, and whether it sends all funds.
+        """Remember a draft's payee until it is signed, and whether it sends all funds.
 
         Raise Refused if the wallet was frozen since the review, and StateError if that lacked a refusal.
         """
@@ -207,8 +221,15 @@ class Drafts(ABC):
             )
             error.facts = {"problem": "refused"}
             raise error
-        sweep_txid = shown.subject.spend.txid if shown.subject and shown.is_sweep else b""
-        await OwnPayments(self.journal, shown.wallet.wallet_id).add(shown.to, shown.name, sweep_txid, at_ms)
+        if shown.subject is not None:
+            payee = shown.to, shown.name, at_ms
+            await self._own(shown.wallet).add(shown.subject.spend.txid, payee, is_sweep=shown.is_sweep)
+
+    def _own(self, wallet: Wallet) -> OwnPayments:
+        return OwnPayments(self.journal, wallet.wallet_id)
+
+    def _contacts(self, wallet: Wallet) -> dict[str, str]:
+        return {to: name for to, name, _ in self._own(wallet).stored.payees if name}
 
     def _typed(self, form: wallet_acts.Form) -> tuple[Wallet, Typed]:
         wallet = self._wallet(form.wallet)
@@ -243,8 +264,12 @@ class Drafts(ABC):
         """Return what the page shows of a checked draft, which can be confirmed from now on."""
         facts, refusals = outline(shown), () if weighed is None else weighed.refusals
         if shown.subject is not None:
-            known = [] if weighed is None else weighed.paid_before
-            facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known, refusals)
+            known = (
+                weighed.payees
+                if weighed
+                else payees_of_draft(None, shown.subject, self._contacts(shown.wallet))
+            )
+            facts |= spend_facts(shown.subject, paid, known, refusals)
             facts |= {
                 "coins": len(shown.subject.spend.inputs),
                 "labels": list(shown.drafted.labels),

@@ -82,6 +82,7 @@ class Paying(Drafting):
         if fresh:
             overview = await self._first.refresh(wallet)
             await self._forget_stopped(overview.payments)
+            await self._own(wallet).note_signed((*overview.payments, *overview.earlier), overview.history)
             await self.alarms.after_refresh(wallet, overview)
         return self._first.cached(wallet)
 
@@ -98,6 +99,7 @@ class Paying(Drafting):
         _, found = await self._first.ask(wallet, GetPayments(payment_id), PaymentList)
         payment, node = named_payment(found, payment_id), self.running
         await self._forget_stopped([payment])
+        await self._own(wallet).note_signed([payment])
         is_own = (payment.origin, payment.device) == ("device", node.roster.name_of(node.identity.public))
         return payment_details(found, wallet, self._first.history(wallet), is_own=is_own)
 

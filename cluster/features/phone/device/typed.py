@@ -104,8 +104,8 @@ class Typed:
             text=text if source else "",
         )
 
-    def payee_facts(self, *, has_paid: bool) -> dict[str, object]:
-        """Return the payee for the page. `has_paid` is True if this device has paid it before."""
+    def payee_facts(self) -> dict[str, object]:
+        """Return the payee for the page."""
         facts = {"to": self.to, "sats": self.sats or None, "name": self.name, "note": self.note}
         if self.source is not None and not self.script:
             facts |= {"is_source": True}
@@ -113,7 +113,7 @@ class Typed:
             facts |= {"has_offer": True}
         elif self.is_blinded:
             facts |= {"is_blinded": True}
-        return {**facts, "is_invoice": self.is_invoice, "is_first": not has_paid}
+        return {**facts, "is_invoice": self.is_invoice}
 
     def check_dust(self) -> None:
         """Raise UsageError if the amount is too small for the network to relay."""

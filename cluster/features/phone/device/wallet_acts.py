@@ -97,6 +97,12 @@ class GetPayees(AboutWallet, frozen=True, tag="payees"):
     """List the known payees."""
 
 
+class ForgetPayee(AboutWallet, frozen=True, tag="forget-payee"):
+    """Forget an address that was paid from this device."""
+
+    to: Short
+
+
 class Form(AboutWallet, frozen=True):
     """What the owner typed to send."""
 
@@ -182,7 +188,7 @@ AboutInvoices = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | 
 AboutDrafts = Draft | GetFees | DraftBump | DraftCancel
 WalletAct = (
     GetPrice | GetAlarms | DismissAlarm | GetHoldings | ListChannels | GetPayment | NewAddress | PaymentLink
-    | ReadPayee | GetPayees | GetStages | AboutDrafts | AboutInvoices
+    | ReadPayee | GetPayees | ForgetPayee | GetStages | AboutDrafts | AboutInvoices
 )  # fmt: skip
 
 

@@ -171,7 +171,6 @@ export default {
   "desk.batch.too-large": "This file is larger than 1 MiB. Check that it is the right one, and delete the columns that are not needed.",
   "desk.batch.too-much": "Not enough is available for this batch and its fee. Coins shows what is held for other payments.",
   "desk.batch.review": "Send {amount} to {payees}?",
-  "desk.batch.line": "Line {line}",
   "desk.batch.sum": "Sum of all rows",
   "desk.batch.twice": "You may be paying twice. At least one of these payees got the same amount in a payment of {time}.",
   "desk.batch.repeat": "You sent this batch already",

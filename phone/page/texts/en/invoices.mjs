@@ -19,7 +19,6 @@ export default {
   "lightning.way": "Paid through",
   "lightning.way.channels": "Lightning channels",
   "lightning.hash": "Payment hash",
-  "lightning.first": "Lightning node new to this device",
 
   "pay-invoice.title": "Pay this invoice?",
   "pay-invoice.lead": "It is paid through your Lightning channels, usually within seconds, and cannot be taken back.",
@@ -32,7 +31,6 @@ export default {
   "no-channel.address": "The link also has a Bitcoin address, which the wallet {name} can pay.",
 
   "pay-offer.title": "Pay this offer?",
-  "offer.first": "Offer new to this device",
   "offer.issuer": "Calls itself {text}",
   "offer.signer": "Signed by the key",
   "offer.short": "Offer {id}",

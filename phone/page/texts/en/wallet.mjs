@@ -78,6 +78,8 @@ export default {
   "send.no-paste": "Nothing could be pasted. Copy the address first, or hold your finger on the field.",
   "send.scan": "Scan",
   "send.known": "Known payees ({count})",
+  "send.forget": "Forget",
+  "send.forget.whom": "Forget {name}",
   "send.amount": "Amount",
   "send.unit": "Unit",
   "send.available": "Available: {amount}",
@@ -86,7 +88,7 @@ export default {
   "send.max": "Max",
   "send.max.hint": "Everything that is available. The fee is taken from it.",
   "send.name": "Payee's name",
-  "send.name.hint": "Optional. It is saved with your known payees.",
+  "send.name.hint": "Optional. It is saved once the payment is signed.",
   "send.note": "Note",
   "send.note.hint": "Optional. Those who approve see it, but not the payee.",
 
@@ -94,7 +96,6 @@ export default {
   "review.checked": "This device has read the transaction. It pays what you entered, and nobody else.",
   "review.offline": "Nothing can be sent until this phone reaches {first} again.",
   "review.send": "Send",
-  "review.own-address": "This wallet's own address",
   "review.others": {
     one: "One more device must approve: {names}. Its rules decide whether it asks its owner.",
     other: "{count} more devices must approve, of {names}. Their rules decide whether they ask their owners.",
