@@ -15,6 +15,7 @@ from cluster.features.phone.device.wallet_acts import (
     Count,
     Days,
     Long,
+    Names,
     PageAct,
     Short,
     WalletAct,
@@ -159,6 +160,7 @@ class Batch(AboutWallet, frozen=True):
     rate: Short = ""
     again: bool = False
     days: Days | None = None
+    new_address: Names = ()
 
 
 class DraftBatch(Batch, frozen=True, tag="draft-batch"):

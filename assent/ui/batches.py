@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Container
 from dataclasses import dataclass
 from typing import Self
 
@@ -38,10 +39,15 @@ class Rows:
             entries, found = uploaded_payees(act.file, shown(act.file_name, 60), network)
         return cls(network, tuple(zip(entries, found.payees, strict=True)), found.warnings)
 
-    def payees(self) -> tuple[payloads.Payee, ...]:
-        """Return the payees for the wallet service."""
+    def payees(self, new_address: Container[str] = ()) -> tuple[payloads.Payee, ...]:
+        """Return the payees for the wallet service. `new_address` has the names whose address has changed."""
         return tuple(
-            payloads.Payee(with_invoice(self._address(payee), payee.invoice), payee.sats, payee.name)
+            payloads.Payee(
+                with_invoice(self._address(payee), payee.invoice),
+                payee.sats,
+                payee.name,
+                payee.name in new_address,
+            )
             for _, payee in self.rows
         )
 

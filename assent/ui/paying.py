@@ -80,10 +80,14 @@ class Paying(Drafts):
             return await self._quote(wallet, rows.payees())
         note = form_text(act.note, "note", MAX_NOTE_CHARS)
         wish = DraftRows(
-            rows.payees(), note, rate_kvb=form_rate(act.rate), within=act.within, again=act.again
+            rows.payees(act.new_address),
+            note,
+            rate_kvb=form_rate(act.rate),
+            within=act.within,
+            again=act.again,
         )
         try:
-            shown = await self._fetch(wallet, structs.replace(wish, days=act.days))
+            shown = await self._fetch_payment(wallet, structs.replace(wish, days=act.days))
         except AlreadyPaid as error:
             return repeat_facts(error, again=act.again)
         if shown.subject is None:  # an equal batch is on the network
@@ -94,7 +98,8 @@ class Paying(Drafts):
         # The node also knows of a single row that it has signed, as after a file was corrected and chosen again.
         paid_s = max(shown.drafted.paid_s, 0 if weighed is None else weighed.signed_s)
         facts = self._show(shown, paid, weighed) | rows.facts(None if weighed is None else weighed.forbidden)
-        self._rows[str(facts["spend"])] = rows
+        if facts["spend"]:
+            self._rows[str(facts["spend"])] = rows
         return {**facts, "note": note, "paid_s": paid_s}
 
     def _wallet(self, name: str) -> Wallet:

@@ -9,7 +9,7 @@ from msgspec import Struct, ValidationError, convert, field, to_builtins
 from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
 from cluster.admin.requests import Request
 from cluster.errors import UsageError
-from cluster.protocol.messages.payee_facts import ClaimedNames
+from cluster.protocol.messages.payee_facts import ClaimedName, ClaimedNames
 from cluster.protocol.payees.shown import Payment
 from policy.budget.used_up import UsedUp
 
@@ -107,7 +107,7 @@ class WeighDraft(Request[DraftWeighed], frozen=True, tag="weigh-draft"):
     client: Id
     bumps: Text
     everything: Flag
-    names: Annotated[ClaimedNames, _names] = ()
+    names: Annotated[tuple[ClaimedName, ...], _names] = ()
     contacts: Annotated[dict[str, str], _contacts] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, object]:

@@ -10,9 +10,11 @@ from worlds.paper_money import Pocket, a_home
 from worlds.waiting import eventually
 
 from assent._client.parsing.entries import MAX_PAYEES
+from assent.phone import instructions
 from assent.ui import own_service
 from assent.ui.dashboard import Dashboard
 from assent.ui.node_seat import NodeSeat
+from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, GetCoins, GetNames
 from taproot import Network, script_to_address
@@ -28,7 +30,8 @@ schema: 1
 name: staff
 network: regtest
 lists:
-  staff: [{ADA}]
+  staff:
+    - {ADA}  # Ada Listed
   thieves: [{THIEF}]
 limits:
   fee: {{max: 10_000_000sat, max_share: 50%, max_rate: 100sat/vB}}
@@ -37,6 +40,7 @@ limits:
 deny:
   - {{name: thieves, when: {{pays_any: thieves}}}}
 tiers:
+  - {{name: staff, when: {{pays_only: staff}}, then: approve}}
   - {{name: any, when: {{pays_only: anyone}}, then: approve}}
 """
 
@@ -250,3 +254,37 @@ def test_a_device_without_a_node_or_an_approver_proposes_no_payee(page):
 def test_a_draft_says_that_an_address_is_the_wallets_own(page, pocket):
     drafts = [page("draft", to=to, amount="9000 sat") for to in (pocket("receive")["address"], BEN)]
     assert [paid["status"] == "ours" for draft in drafts for paid in draft["payments"]] == [True, False]
+
+
+def test_a_listed_name_on_another_address_cannot_be_sent_until_the_owner_says_that_it_has_changed(page):
+    batch = file_of(f"Ben,{BEN},7100", f"ada listed,{STRANGER},7200")
+    draft = page("draft-batch", **batch)
+    assert (draft["spend"], draft["moved_names"]) == ("", ["ada listed"])
+    assert draft["payments"][1]["namesake"] == {"status": "listed", "to": ADA, "name": "Ada Listed"}
+    confirmed = page("draft-batch", **batch, new_address=draft["moved_names"])
+    assert [paid.get("said_to_have_moved") for paid in confirmed["payments"]] == [None, True]
+    page.pay(confirmed)
+
+
+def test_a_name_that_only_the_wallet_service_refuses_is_confirmed_in_the_same_way(page, monkeypatch):
+    def refuse(wallet, payment):
+        if not payment.new_addresses:
+            raise UsageError("the listed payee Acme has another address", code="payee-name-taken")
+
+    monkeypatch.setattr(instructions, "screen_names", refuse)
+    form = {"to": STRANGER, "amount": "7300 sat", "name": "Acme"}
+    draft = page("draft", **form)
+    assert (draft["spend"], draft["moved_names"]) == ("", ["Acme"]) and "Acme has" in draft["name_taken"]
+    assert page("draft", **form, new_address=["Acme"])["spend"]
+    batch = file_of(f"Ben,{BEN},7100", f"Acme,{STRANGER},7200")
+    assert page("draft-batch", **batch)["code"] == "payee-name-taken"
+
+
+def test_a_typed_name_is_listed_once_its_payment_is_signed_until_it_is_forgotten(page):
+    def typed():
+        return [(payee["to"], payee["name"]) for payee in page("payee-list")["payees"] if payee["last_ms"]]
+
+    page.pay(page("draft", to=address(5), amount="7400 sat", name="Plumber"))
+    assert typed() == [(address(5), "Plumber")]
+    page("forget-payee", to=address(5))
+    assert typed() == [] and page("draft", to="Plumber", amount="7400 sat")["code"] == "unknown-payee"

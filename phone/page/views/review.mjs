@@ -3,7 +3,7 @@ import { fiat, money, price } from "../amounts.mjs";
 import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
 import { failedAt } from "../errors.mjs";
 import { rich, t } from "../text.mjs";
-import { firstDevice, length, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
+import { firstDevice, length, moment, names, oneOf, quoted, visible, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { expiry } from "./expiry.mjs";
 import { tierTitle } from "./limit-words.mjs";
@@ -50,10 +50,18 @@ overruleDraft.dated = true;
 const intentNotice = ({ needs }) => lacksIntent(needs?.own_codes) &&
   [notice("bad", t("intent.own", { first: firstDevice() })), onComputer([t("intent.command", { first: firstDevice() })])];
 
-export const sendButton = (app, one) =>
-  (lacksIntent(one.needs?.own_codes) ? button(t("intent.send"), () => confirm(app, one), "quiet key") : button(t("review.send"), () => confirm(app, one), "yes key"));
+export function sendButton(app, one) {
+  const { order, moved_names: moved } = one;
+  if (moved) return button(t("review.moved.confirm", { count: moved.length }), () => redraft(app, { ...order, new_address: [...(order.new_address ?? []), ...moved] }), "wrong");
+  return lacksIntent(one.needs?.own_codes) ? button(t("intent.send"), () => confirm(app, one), "quiet key") : button(t("review.send"), () => confirm(app, one), "yes key");
+}
 
-export const notices = (one) => [intentNotice(one), one.notices.map(withoutCommands).filter(Boolean)
+// The list of payees shows both addresses, unless only the first device knows the listed one.
+const movedNotice = ({ moved_names: moved, name_taken: line, payments }) => moved && notice("bad",
+  el("p", {}, t("review.moved", { count: moved.length })),
+  !payments.some((paid) => paid.namesake?.status === "listed") && el("p", {}, rich("review.notice", { first: firstDevice(), text: el("bdi", {}, visible(withoutCommands(line))) })));
+
+export const notices = (one) => [movedNotice(one), intentNotice(one), one.notices.map(withoutCommands).filter(Boolean)
   .map((line) => notice("warn", rich("review.notice", { first: firstDevice(), text: el("bdi", {}, line) })))];
 
 export function whoApproves({ needs, deadline_ms: deadlineMs }) {

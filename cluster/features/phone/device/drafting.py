@@ -141,7 +141,7 @@ class Drafting(Drafts):
 
     async def _fetch_payment(self, wallet: Wallet, wish: DraftTransfer) -> Shown:
         try:
-            shown = await self._fetch(wallet, wish)
+            shown = await super()._fetch_payment(wallet, wish)
         except ClusterError as error:
             self.is_barred = self.is_barred or error.code == "not-a-payer"
             if error.code == "insufficient-funds" and "available_sats" in (

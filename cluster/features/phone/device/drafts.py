@@ -21,8 +21,9 @@ from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.forms import form_rate, form_text
-from cluster.protocol.messages.payee_facts import ClaimedName
+from cluster.protocol.messages.payee_facts import ClaimedName, PayeeStatus
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
@@ -43,7 +44,8 @@ class Shown:
     """The draft on the owner's screen. `subject` is None for a cancellation that needs no transaction.
 
     `to` and `name` are the address and name to remember. `is_sweep` is True if the owner chose to send all funds.
-    `refusals` are the screen's warnings about earlier refusals.
+    `refusals` are the screen's warnings about earlier refusals. With `name_taken`, the wallet service has refused a
+    listed payee's name on another address, and the draft is only for showing both.
     """
 
     wallet: Wallet
@@ -53,11 +55,12 @@ class Shown:
     name: str = ""
     is_sweep: bool = False
     refusals: tuple[str, ...] = ()
+    name_taken: ClusterError | None = None
 
     def named(self, paid: Sequence[SpendOutput], payees: Sequence[payloads.Payee]) -> Shown:
         """Return the draft with the names that its request will give to these outputs."""
         named = ((output, payee) for output, payee in zip(paid, payees, strict=True) if payee.name)
-        names = tuple(ClaimedName(output.index, payee.name) for output, payee in named)
+        names = tuple(ClaimedName(output.index, payee.name, payee.new_address) for output, payee in named)
         return replace(self, subject=self.subject and replace(self.subject, names=names))
 
 
@@ -139,7 +142,8 @@ class Drafts(ABC):
         wallet, typed = self._typed(form)
         note = form_text(form.note, "note", MAX_NOTE_CHARS)
         name = form_text(form.name, "name", MAX_NAME_CHARS)
-        payee = payloads.Payee(typed.bill, typed.sats, name or typed.name)
+        claim = name or typed.name
+        payee = payloads.Payee(typed.bill, typed.sats, claim, claim in form.new_address)
         wish = payloads.DraftTransfer(
             (payee,),
             note,
@@ -238,7 +242,15 @@ class Drafts(ABC):
         return wallet, typed
 
     async def _fetch_payment(self, wallet: Wallet, wish: payloads.DraftTransfer) -> Shown:
-        return await self._fetch(wallet, wish)
+        try:
+            return await self._fetch(wallet, wish)
+        except ClusterError as error:
+            if error.code != "payee-name-taken":
+                raise
+            as_if_moved = tuple(structs.replace(payee, new_address=True) for payee in wish.payees)
+            return replace(
+                await self._fetch(wallet, structs.replace(wish, payees=as_if_moved)), name_taken=error
+            )
 
     async def _fetch(
         self, wallet: Wallet, wish: payloads.DraftTransfer | payloads.DraftBump | payloads.DraftCancel
@@ -261,7 +273,10 @@ class Drafts(ABC):
         return weighed
 
     def _show(self, shown: Shown, paid: Sequence[SpendOutput], weighed: DraftWeighed | None) -> Facts:
-        """Return what the page shows of a checked draft, which can be confirmed from now on."""
+        """Return what the page shows of a checked draft, which can be confirmed from now on.
+
+        One with `moved_names` cannot. The owner must first say that those payees' addresses have changed.
+        """
         facts, refusals = outline(shown), () if weighed is None else weighed.refusals
         if shown.subject is not None:
             known = (
@@ -275,9 +290,29 @@ class Drafts(ABC):
                 "labels": list(shown.drafted.labels),
                 "more_labels": shown.drafted.more_labels,
             }
+            if moved := _moved_names(known, shown.subject, shown.name_taken):
+                return {**facts, "spend": "", "moved_names": moved, "name_taken": str(shown.name_taken or "")}
         if weighed is not None:
             facts["needs"] = to_builtins(weighed.needs)
         return {**facts, "spend": self._offer(replace(shown, refusals=refusals))}
+
+
+def _moved_names(known: Sequence[Payment], draft: Subject, refusal: ClusterError | None) -> list[str]:
+    """Return the listed payees' names that a draft puts on other addresses, unless the owner has confirmed that.
+
+    Raise the wallet service's `refusal` if this device cannot tell which of several names it is about.
+    """
+    names = [
+        paid.unverified_name or ""
+        for paid in known
+        if paid.namesake and paid.namesake.status is PayeeStatus.LISTED
+        if paid.to.isalnum() and not paid.said_to_have_moved
+    ]
+    if names or refusal is None:
+        return names
+    if len(draft.names) != 1:
+        raise refusal
+    return [draft.names[0].name]
 
 
 def bump_unverified() -> Refused:

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct, ValidationError, convert
 
 from cluster.errors import UsageError
+from cluster.protocol.messages.payee_facts import MAX_OUTPUTS_NAMED
 from cluster.protocol.requests.bounds import HexText, PaymentId
 from cluster.protocol.requests.payment_stages import OwnRequest, Report
 from cluster.protocol.requests.wallet_payloads import Blocks
@@ -18,6 +19,9 @@ Days = Annotated[int, Meta(ge=1, le=7)]
 Short = Annotated[str, Meta(max_length=400)]
 Long = Annotated[str, Meta(max_length=8_192)]
 Count = Annotated[int, Meta(ge=0, lt=2**31)]
+
+Names = Annotated[tuple[Short, ...], Meta(max_length=MAX_OUTPUTS_NAMED)]
+"""The names of the listed payees whose address the owner says to have changed."""
 
 
 class PageAct(Struct, frozen=True, tag_field="act"):
@@ -113,6 +117,7 @@ class Form(AboutWallet, frozen=True):
     everything: bool = False
     again: bool = False
     days: Days | None = None
+    new_address: Names = ()
 
 
 class Draft(Form, frozen=True, tag="draft"):

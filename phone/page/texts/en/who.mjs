@@ -39,6 +39,12 @@ export default {
   "who.claim.owner": "Name entered: {text}",
   "who.line": "Line {line}",
 
+  "review.moved": {
+    one: "This puts a listed payee's name on another address, which the devices refuse. Ask the payee which is right, in another way than the new address reached you.",
+    other: "This puts the names of {count} listed payees on other addresses, which the devices refuse. Ask them which are right, in another way than the new addresses reached you.",
+  },
+  "review.moved.confirm": { one: "The address has changed", other: "These {count} addresses have changed" },
+
   "who.check": "Check {number} of these {all} payees, for what is new or has changed:",
   "who.usual": { one: "Nothing new for {number} payee, with {amount} ({kinds}).", other: "Nothing new for {number} payees, with {amount} ({kinds})." },
   "who.usual.more": { one: "Nothing new for {number} more payee, with {amount} ({kinds}).", other: "Nothing new for {number} more payees, with {amount} ({kinds})." },
