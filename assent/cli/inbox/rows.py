@@ -75,7 +75,10 @@ def other_request(
     """Return the short form of a request that waits for others. `asked` is a proof, or the sats that it pays."""
     from cluster.admin.proof_shown import proof_summary  # imported late: few requests are proofs
 
-    what = proof_summary(asked) if isinstance(asked, ProofShown) else f"pays {sats(asked)}"
+    if isinstance(asked, ProofShown):
+        what = proof_summary(asked)
+    else:
+        what = f"pays {sats(asked)}" if asked else "pays only a fee, and returns the rest to the wallet"
     rows = [f"request {request_id[:16]} {what}, and expires {local_date(expires_at_ms)}"]
     rows += [f"  refused by: {', '.join(approvals.refused)}"] if approvals and approvals.refused else []
     if approvals and approvals.still and (awaited := still_text(approvals.still)):
