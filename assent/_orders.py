@@ -11,6 +11,7 @@ from assent._client.parsing.link_texts import link_note, link_warnings
 from assent._client.parsing.payees import listed_payees, with_new_addresses
 from assent._client.parsing.values import rate_kvb
 from assent._client.payments.commands.intents import decode_intent
+from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.events import TextNotStored
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Intending, Order
@@ -33,7 +34,7 @@ __all__ = [
 ]
 
 Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
-"""One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
+"""One address, `bitcoin:` link or `wallet:NAME`, or a list of `(address, sats)` or `(address, sats, name)`."""
 
 _Listed = list[tuple[str, int | None, str]]
 
@@ -111,7 +112,9 @@ def way_of(via: Via | None, provider: str, max_fee_msat: int | None) -> Via | No
 def completed(order: Order, wallet: SyncedWallet, listed: _Listed, new_address: Sequence[str]) -> Order:
     """Return the order with its outputs, and with the id of the payment that it replaces."""
     with reading_bill(order, (to for to, _, _ in listed)):
-        payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
+        payees = listed_payees(
+            listed, wallet.book.wallet.network, wallet.labels, OwnWallets(wallet, order.key)
+        )
         payees = with_new_addresses(payees, new_address)
         replaces = None if order.replaces is None else exact_id(wallet.ledger, order.replaces)
         order = with_link_texts(order, wallet, [(to, name) for to, _, name in listed])

@@ -59,6 +59,9 @@ from cluster.admin.pending import (
 )
 from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import NodeStatus
+from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.payees.shown import KnownPayee
+from cluster.protocol.payees.shown import Payment as RecognisedPayee
 from cluster.protocol.records.payment_terms import (
     InvoiceStage,
     OnChain,
@@ -112,6 +115,9 @@ __all__ = [
     "ProvenAddress",
     "ProvenReserves",
     "Forecast",
+    "RecognisedPayee",
+    "KnownPayee",
+    "PayeeStatus",
     "PaymentResult",
     "PaymentCondition",
     "PaymentInfo",

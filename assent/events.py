@@ -30,6 +30,10 @@ class Event(Struct, frozen=True):
         """Return the event in plain English, without colour."""
         raise NotImplementedError
 
+    def describe_fully(self) -> str:
+        """Act as `describe`, but sum nothing up. The command line shows this with `--verbose`."""
+        return self.describe()
+
 
 Progress = Callable[[Event], None]
 """Receives each event as it happens."""

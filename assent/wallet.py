@@ -29,6 +29,7 @@ from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.keeping import finish_uploads, uses_store
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
+from assent._client.payees.forgetting import forget_payee
 from assent._client.paying import (
     pay_order,
     preview_order,
@@ -363,6 +364,15 @@ class Wallet(WalletAccess):
         """Return the cursor after which `watch` yields only future events."""
         with self._reading(sync, needs_chain=False) as wallet:
             return EventLog(wallet.book).latest()
+
+    def forget_payee(self, payee: str) -> str:
+        """Forget the wrong payee with this address or name, and return its address.
+
+        It loses its label, and counts as never paid. The books keep its payments.
+        """
+        check_type(str, payee=payee)
+        with self._opened() as wallet:
+            return forget_payee(wallet, self._datadir, payee).address
 
     # Paying.
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import ClassVar, Protocol
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from assent.events import Event, Level, Progress
 from chain.source import Step
@@ -12,6 +13,9 @@ from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines, total_lines
 from policy.profile.wording import counted, fee_words, place, rate, remaining, sats
 from taproot import OWN_INDEXES, Spend
+
+if TYPE_CHECKING:
+    from cluster.protocol.payees.shown import Payment
 
 SHOWN_LABELS = 4
 """How many labels of its coins a draft names."""
@@ -122,28 +126,39 @@ class Named(Protocol):
         """The payees, with their names."""
 
     @property
+    def new_addresses(self) -> tuple[bytes, ...]:
+        """The scripts of the payees whose address is said to have changed."""
+
+    @property
     def note(self) -> str:
         """The note for the approvers."""
 
 
 class PaymentPrepared(Event, frozen=True):
-    """A payment that this wallet built is about to be signed or resumed. `payment` has its names and its note."""
+    """A payment that this wallet built is about to be signed or resumed. `payees` has whom it pays on chain."""
 
     spend: Spend
     payment: Named | None = None
+    payees: tuple[Payment, ...] = ()
 
     def describe(self) -> str:
-        """Return the payees, the amounts and the fee."""
+        """Return the payees, the amounts and the fee. A batch leads with what has changed, and sums up the rest."""
+        return self._text(lists_all=False)
+
+    def describe_fully(self) -> str:
+        """Act as `describe`, but list every payee."""
+        return self._text(lists_all=True)
+
+    def _text(self, *, lists_all: bool) -> str:
         spend = self.spend
         lines = [
             refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None
         ]
-        payees = list(self.payment.outputs) if self.payment else []
-        for output in spend.outputs_to_others:
-            name = _take_name(payees, output.script_pubkey)
-            lines.append(
-                f"pay {sats(output.amount_sats)} to {place(output)}{f' ({one_line(name)})' if name else ''}"
-            )
+        if self.payees:
+            lines += payees_lines(self.payees, lists_all=lists_all)
+        listed = {payee.to for payee in self.payees}
+        for output in (it for it in spend.outputs_to_others if it.swap or it.address not in listed):
+            lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
             lines += swap_lines(output.amount_sats, output.swap, output.unproven)
         lines += total_lines(spend)
         lines = lines or [f"move {sats(spend.change_sats)} within this wallet"]
@@ -157,10 +172,12 @@ class PaymentPrepared(Event, frozen=True):
         return "\n".join(lines)
 
 
-def _take_name(payees: list[PaymentOutput], script: bytes) -> str:
-    """Remove the first payee with this script from the list, and return its name. Several may share an address."""
-    index = next((index for index, payee in enumerate(payees) if payee.script == script), None)
-    return "" if index is None else payees.pop(index).name
+def payees_lines(payees: Sequence[Payment], *, lists_all: bool) -> list[str]:
+    """Return each payee's amount and address, with what this device knows about it."""
+    from cluster.admin.payee_lines import PAYER, payment_lines  # imported late: only a payment needs it
+
+    described = [[f"pay {sats(payee.amount_sats)} to {payee.to}"] for payee in payees]
+    return payment_lines(payees, described, source=PAYER, lists_all=lists_all)
 
 
 class CoinsSpent(Event, frozen=True):
@@ -203,10 +220,14 @@ class PaymentUnusual(Event, frozen=True):
 
 
 def report_payment(
-    progress: Progress, spend: Spend, payment: Named | None = None, present: Present = UNKNOWN
+    progress: Progress,
+    spend: Spend,
+    payment: Named | None,
+    payees: tuple[Payment, ...],
+    present: Present = UNKNOWN,
 ) -> None:
     """Report a payment's payees and fee, its totals as a detail, and anything unusual as a warning."""
-    progress(PaymentPrepared(spend, payment))
+    progress(PaymentPrepared(spend, payment, payees))
     progress(PaymentTotals(spend.change_sats, spend.sent_sats + spend.fee_sats, spend.network.value))
     if (unusual := Unusual.of(spend, present=present)).lines():
         progress(PaymentUnusual(unusual))

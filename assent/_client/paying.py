@@ -15,7 +15,7 @@ from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Intending, Order
 from assent._client.payments.planning.plan import Plan
-from assent._client.payments.planning.screening import screen_plan
+from assent._client.payments.planning.screening import screen_names, screen_plan
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.programs.accepting import Submission, accept
 from assent._client.payments.results.results import Outcome, PaymentInfo, PaymentResult
@@ -97,6 +97,7 @@ def preview_order(command: PaymentCommand, order: Order) -> Preview:
             raise
         command.wallet.progress(PreviewRepeats(str(paid)))
         plan = _previewed_plan(command, replace(order, again=True))
+    screen_names(command.wallet, plan)
     screen_plan(command.unlock(), command.wallet, plan, has_rows=False)
     return preview_plan(command.unlock(), command.wallet, plan)
 

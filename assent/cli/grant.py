@@ -122,6 +122,7 @@ def grant_make(
 
     Run the same command on each computer that should sign these payments. The node does not have to be running.
     A phone or an air-gapped signer still needs you for each payment, and a grant replaces no required signer.
+    After `assent policy disallow`, no grant pays that payee unasked until it is listed again.
 
     \b
     Examples:

@@ -43,7 +43,7 @@ class Output:
     def report(self, event: Event) -> None:
         """Print a progress event on stderr. Commands pass this method to workflows as their `Progress` callback."""
         if self.reporter is None:
-            self.talk(event.describe(), event.level)
+            self.talk(event.describe_fully() if self.verbose else event.describe(), event.level)
         else:
             self.reporter(event)
 

@@ -17,8 +17,10 @@ from assent._client.channels.payments.fallback import refusal_of
 from assent._client.parsing.payees import PayeeList, read_payees, with_new_addresses
 from assent._client.parsing.values import duration_s, whole_outpoints
 from assent._client.paying import pay_order, preview_order
+from assent._client.payment_state.contacts import Contacts
 from assent._client.payment_state.sources import was_payee_name
 from assent._client.payments.commands.command import PaymentCommand
+from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.order import Order
 from assent._client.payments.planning.unstored import invoice_bill, reading_bill
 from assent._client.payments.results.results import PaymentInfo
@@ -34,7 +36,6 @@ from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.options import leaf_option
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
-from cluster.io.walletdb.labels import Labels
 from cluster.protocol.inputs.names import may_be_label, unclear_name
 from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import Network
@@ -86,11 +87,11 @@ class _Typed:
         )
         return _waiting(order, self.expires, queue=self.queue)
 
-    def read(self, network: Network, labels: Labels) -> PayeeList:
+    def read(self, network: Network, labels: Contacts, wallets: OwnWallets | None = None) -> PayeeList:
         """Parse the payees."""
         read = partial(read_payees, batch=self.batch, everything=self.everything)
         is_invoice = bool(self.provider or self.via) or self.max_fee is not None
-        asked = read(self.payees, network, labels, prefer_invoice=is_invoice)
+        asked = read(self.payees, network, labels, prefer_invoice=is_invoice, wallets=wallets)
         return replace(asked, payees=with_new_addresses(asked.payees, self.new_address))
 
 
@@ -195,8 +196,10 @@ class _Typed:
 def pay(call: Call, **given: Any) -> None:
     """Pay to one or more addresses, or pay a Lightning invoice, offer or address.
 
-    PAYEE is an address, a bitcoin: URI, or a name from `assent label` or `assent policy allow`. AMOUNT needs its unit,
-    BTC or sat. Give a Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and
+    PAYEE is an address, a bitcoin: URI, a name from `assent label` or `assent policy allow`, or another of your
+    wallets, also as wallet:NAME. AMOUNT needs its unit, BTC or sat.
+
+    Give a Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and
     otherwise by a swap. So is a Lightning address or an LNURL, but an offer (lno1...) needs a channel. These three take
     an AMOUNT, unless the payee fixes it.
 
@@ -272,7 +275,8 @@ def _read_bill(call: Call, command: PaymentCommand, order: Order, given: _Typed)
     """Read the payees, and tell `command` what it is to pay. Return them, and the order that pays them."""
     network, typed, has_file = command.wallet.book.wallet.network, given.payees, given.batch is not None
     with reading_bill(order, typed, has_file=has_file):
-        asked = read_with_names(call, command, partial(given.read, network, command.wallet.labels), typed)
+        read = partial(given.read, network, command.wallet.labels, OwnWallets(command.wallet, order.key))
+        asked = read_with_names(call, command, read, typed)
         if (
             asked.source
             and may_be_label(name := typed[0])

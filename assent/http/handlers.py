@@ -25,6 +25,7 @@ from assent._client.payment_state.model import Status
 from assent._client.payments.commands.dry_run import Preview, preview_plan
 from assent._client.payments.fees import Fee
 from assent._client.payments.planning.replacing import ReplacementPlanner
+from assent._client.payments.planning.screening import screen_names
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.programs.token_changes import change_payment
 from assent._client.payments.results.listing import list_elsewhere, listed_with_id
@@ -322,9 +323,14 @@ class Handlers:
         def preview(wallet: SyncedWallet) -> Preview:
             order = preview_order(wallet, call.given)
             plan = PaymentPlanner(self._client.synced(wallet), order)()
+            screen_names(wallet, plan)
             draft = preview_plan(self._client.session(wallet), wallet, plan)
             draft = msgspec.structs.replace(draft, warnings=unused_parts(call.given, wallet))
-            return draft if Scope.READ in call.token.scopes else msgspec.structs.replace(draft, labels=())
+            return (
+                draft
+                if Scope.READ in call.token.scopes
+                else msgspec.structs.replace(draft, labels=(), payees=())
+            )
 
         return Reply(await self._chain.run(call.wallet, call.token, preview))
 

@@ -12,6 +12,7 @@ from assent._client.parsing.link_texts import link_note
 from assent._client.parsing.payees import Payee, listed_payees
 from assent._client.parsing.values import rate_kvb
 from assent._client.payments.commands.intents import decode_intent
+from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Intending, Order
 from assent._client.syncing.state import SyncedWallet
@@ -35,7 +36,7 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
         device=token.name,
         intent=intending_of(request.intent),
         life_ms=request.expires_s and 1000 * request.expires_s,
-    ).paying(_payees(wallet, request.outputs))
+    ).paying(_payees(wallet, request.outputs, request.key))
 
 
 def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaymentRequest) -> Order:
@@ -57,7 +58,7 @@ def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:
     """Return the order to preview. Its unused key makes it a new payment, whatever was paid before."""
     fee = fee_of(request.fee_rate, request.within)
     order = Order(PaymentKind.PAY, fee=fee, key=os.urandom(16).hex(), intent=intending_of(request.intent))
-    return order.paying(_payees(wallet, request.outputs))
+    return order.paying(_payees(wallet, request.outputs, order.key))
 
 
 def intending_of(intent: str | None) -> Intending:
@@ -79,9 +80,9 @@ def fee_of(fee_rate: float | None, within: int | None = None) -> Fee:
         ) from None
 
 
-def _payees(wallet: SyncedWallet, outputs: Sequence[OutputRequest]) -> tuple[Payee, ...]:
+def _payees(wallet: SyncedWallet, outputs: Sequence[OutputRequest], key: str | None) -> tuple[Payee, ...]:
     given = [(output.address, output.sats, output.name) for output in outputs]
-    payees = listed_payees(given, wallet.book.wallet.network, wallet.labels)
+    payees = listed_payees(given, wallet.book.wallet.network, wallet.labels, OwnWallets(wallet, key))
     return tuple(
         replace(payee, new_address=output.new_address) for payee, output in zip(payees, outputs, strict=True)
     )

@@ -101,8 +101,7 @@ class DeviceInstructions:
             ).resend_all()  # coin selection needs to know which change exists
             plan = planner()
             _check_permitted(wallet, device, plan)
-        if plan.is_new:
-            screen_names(wallet, plan.payment)
+        screen_names(wallet, plan)
         is_over = plan.was_broadcast or (match is not None and match.stop is not None)
         return self._offer(wallet, device, _Draft(plan, wish, planner.order), has_transaction=not is_over)
 

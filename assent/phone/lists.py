@@ -59,5 +59,10 @@ def _names(wallet: SyncedWallet) -> Iterator[NameShown]:
             script = address_to_script(ref, network)
         except ValueError:  # an import takes any text as an address
             continue
-        if label and script not in own and (address := script_to_address(script, network)):
+        if (
+            label
+            and script not in own
+            and (address := script_to_address(script, network))
+            and not wallet.labels.is_removed(address)
+        ):
             yield NameShown(address, short(label).encode()[:_MAX_NAME_BYTES].decode(errors="ignore"))

@@ -12,9 +12,11 @@ from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.payees.shown import MAX_UNSUMMED, KnownPayee, Payment, changed_first
 from policy.profile.wording import sats
 
-__all__ = ["REQUESTER", "claim_line", "is_warning", "payee_lines", "payment_lines"]
+__all__ = ["PAYER", "REQUESTER", "claim_line", "is_warning", "payee_lines", "payment_lines", "short_payee"]
 
 REQUESTER = "the requester says"
+PAYER = "the link, file or program says"
+"""Introduces a claim on the screen of whoever pays. A client does not know what a policy's text lists."""
 
 _WARNING = re.compile(r" *(NEW|NOT CONFIRMED|LOOK-ALIKE|REMOVED|OTHER ADDRESS|UNUSUAL AMOUNT|CHECK)\b")
 
@@ -58,7 +60,7 @@ def payment_lines(
 def payee_lines(payment: Payment, source: str = REQUESTER) -> Iterator[str]:
     """Yield what this device knows of a payee, and only then what is claimed, so that no claim can stand in for it."""
     if payment.status is not None:
-        yield _status_line(payment)
+        yield _status_line(payment, source)
     if payment.unverified_name and payment.unverified_name != payment.name:
         yield claim_line("payee", payment.unverified_name, source)
     if payment.namesake is not None:
@@ -74,12 +76,20 @@ def claim_line(what: str, text: str, source: str = REQUESTER) -> str:
     return f"{source}: {what} {_quoted(text)} (unverified)"
 
 
+def short_payee(text: str, status: PayeeStatus | None, *, is_claimed: bool) -> str:
+    """Return a payee's name or address for one cell of a list."""
+    if status is PayeeStatus.OURS and not is_claimed:
+        return f"our wallet {one_line(text)}"
+    named = f"{_quoted(text)} (unverified)" if is_claimed else one_line(text)
+    return f"the removed payee {named}" if status is PayeeStatus.REMOVED else named
+
+
 def is_warning(line: str) -> bool:
     """Return True for a line from this module that warns."""
     return bool(_WARNING.match(line))
 
 
-def _status_line(payment: Payment) -> str:
+def _status_line(payment: Payment, source: str) -> str:
     kind = "ADDRESS" if payment.to.isalnum() else "PAYEE"
     count = "once" if payment.times_paid == 1 else f"{payment.times_paid:,} times"
     paid = f"paid {count} before, last on {local_date(payment.last_paid_ms)}" if payment.times_paid else ""
@@ -99,6 +109,8 @@ def _status_line(payment: Payment) -> str:
             return f"LOOK-ALIKE: a new address that resembles {_whose(other)}, {other.to}"
         case PayeeStatus.UNCONFIRMED:
             return "NOT CONFIRMED: fewer than two nodes have said who this is, so treat it as new"
+        case _ if source == PAYER:
+            return f"NEW {kind}: this device has no name for it, and knows no payment of yours to it"
         case _:
             return f"NEW {kind}: it is not listed, and no approved payment to it is known"
 

@@ -37,10 +37,12 @@ class PayeeNames(Struct, frozen=True):
     """The name of each address that enough of a wallet's nodes have added by a proposal.
 
     `why_not` says why the proposal with the name that was asked about cannot be paid by it, if there is one.
+    `removed` has the addresses that were removed, and are not listed again.
     """
 
     names: dict[str, str]
     why_not: str = ""
+    removed: tuple[str, ...] = ()
 
 
 class ListPayees(Request[PayeeList], frozen=True, tag="payees"):

@@ -121,11 +121,13 @@ def _names(node: Node, request: GetPayeeNames, now: Now) -> PayeeNames:
     if handler is None:
         return PayeeNames({})
     from cluster.admin.late_replies import why_unnamed  # loaded with the handler
-    from cluster.protocol.board.payee_names import added_names
+    from cluster.protocol.board.payee_names import added_names, removed_addresses
+    from cluster.protocol.requests.payee_proposals import Action
 
     return PayeeNames(
         added_names(node.board, charter),
         why_unnamed(handler.book, request.about, charter, node.roster, now.wall_ms),
+        removed_addresses(node.board, charter, handler.book.of_kind(Action.REMOVE)),
     )
 
 

@@ -20,7 +20,7 @@ from cluster.protocol.records.journal import (
     RequestRecord,
 )
 from cluster.protocol.records.log import NO_WALLET, Body, Record
-from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
+from cluster.protocol.records.own import LabelRecord, MissedSpend, PayeeForgotten, PaymentReleased
 from cluster.protocol.records.payees import PayeeStatement
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
@@ -80,6 +80,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | AddressRecord
         | AddressKeyRecord
         | LabelRecord
+        | PayeeForgotten
         | MissedSpend
         | SpendShown
         | PaymentReleased

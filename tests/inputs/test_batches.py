@@ -30,7 +30,7 @@ NET = Network.REGTEST
 ADA = "bcrt1q757psqtrwz2n0pmjxnzva5vx9rcwkn2x05088g"
 BEN = "bcrt1q3n0cz864qugrtnkt5dcapkdpvzvq6ucdlyurhj"
 BOTH = [(ADA, 150_000), (BEN, 160_000)]
-NO_LABELS = SimpleNamespace(get=lambda kind, ref: "")
+NO_LABELS = SimpleNamespace(name_of=lambda script: None)
 
 
 @pytest.fixture
@@ -239,7 +239,7 @@ def payroll(count, prefix=b"\x00\x14"):
 
 @pytest.mark.parametrize("count", [MAX_PAYEES + 1, 20_000])
 def test_row_25_too_many_payees_are_refused_before_an_address_is_decoded(saved, monkeypatch, count):
-    monkeypatch.setattr("assent._client.parsing.batch.read_destination", None)
+    monkeypatch.setattr("assent._client.parsing.batch.payee_or_wallet", None)
     text = refusal(saved("address,amount\n" + "@A,1000sat\n" * count), "batch-too-large")
     assert f"{count:,} payees" in text
     assert "3,199" in text

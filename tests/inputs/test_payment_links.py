@@ -18,7 +18,7 @@ from cluster.errors import UsageError
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.policy_payees import read_grant_payee
-from taproot import Network, address_to_script
+from taproot import Network, address_to_script, script_to_address
 
 NET = Network.REGTEST
 ADA = "bcrt1q757psqtrwz2n0pmjxnzva5vx9rcwkn2x05088g"
@@ -38,7 +38,8 @@ def read(*arguments, names=None, **options):
     labels = SimpleNamespace(
         of=lambda kind: {},
         is_own=lambda address: False,
-        get=lambda kind, ref: names.get(ref, ""),
+        was_removed=lambda name: False,
+        name_of=lambda script: names.get(script_to_address(script, NET)),
         addresses_named=lambda name: [address for address in names if names[address] == name],
     )
     return read_payees(arguments, NET, labels, **options)

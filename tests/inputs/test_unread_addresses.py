@@ -22,7 +22,9 @@ NET = Network.REGTEST
 ADA = "bcrt1q757psqtrwz2n0pmjxnzva5vx9rcwkn2x05088g"
 BEN = "bcrt1q3n0cz864qugrtnkt5dcapkdpvzvq6ucdlyurhj"
 OLD = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"
-NO_LABELS = SimpleNamespace(get=lambda kind, ref: "", addresses_named=lambda name: [])
+NO_LABELS = SimpleNamespace(
+    name_of=lambda script: None, was_removed=lambda name: False, addresses_named=lambda name: []
+)
 
 
 def grouped(address, between=" "):

@@ -1,6 +1,7 @@
 # tier: all
 """At a terminal, the summary comes first and the passphrase confirms it. No script meets a new prompt."""
 
+import re
 import sys
 
 import click
@@ -90,7 +91,12 @@ def test_a_summary_that_changes_during_the_prompt_is_confirmed_again(pocket, rep
 def test_payees_at_one_address_keep_their_own_names(pocket, tmp_path):
     (tmp_path / "two.csv").write_text(f"name,address,amount\nAda,{MINER},5000sat\nBen,{MINER},6000sat\n")
     pocket("pay", "--batch", str(tmp_path / "two.csv"), *PAY[3:])
-    assert f"5_000sat to {MINER} (Ada)\npay 6_000sat to {MINER} (Ben)" in pocket.said
+    assert re.findall(r"pay (\d)_000sat|“(\w+)”", pocket.said) == [
+        ("6", ""),
+        ("", "Ben"),
+        ("5", ""),
+        ("", "Ada"),
+    ]
 
 
 def test_only_a_command_that_is_typed_into_a_shell_counts_as_started_by_hand(tmp_path):

@@ -10,6 +10,8 @@ from worlds.suppliers import ACME, OTHER, Proposing
 
 from cluster.admin.sessions import Sessions
 from cluster.coordinator.gathering import GATHER_MS
+from cluster.protocol.board.payee_drafts import Draft
+from cluster.protocol.requests.payee_proposals import Action
 
 GROWING = OPEN.replace("48h}", "1s, payees: known}") + "lists: {known: [own]}\n"
 
@@ -60,3 +62,20 @@ def test_paying_a_name_too_early_names_its_proposal(tmp_path, monkeypatch, capsy
         assert f"{payee_id.hex()[:16]} still waits for" in partner.said + str(error)
         error = partner("pay", "nobody", "5_000sat", fails=2)["error"]
         assert "not an address or a known label" in partner.said + str(error)
+
+
+def test_a_removed_payee_cannot_be_paid_by_name(tmp_path, monkeypatch, capsys):
+    home = a_home(tmp_path, policy=GROWING)
+    pocket = Pocket(home, monkeypatch, capsys)
+    pocket.earn(100_000, 100_000)
+    monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *client: Sessions(owner))
+    with home.running():
+        partner = Partner(pocket, monkeypatch)
+        home.world.run(ms=GATHER_MS)
+        add_acme(home.world, ACME)
+        [payee] = partner("pay", "acme", "5_000sat", "--fee", "2sat/vB", "--dry-run")["payees"]
+        assert (payee["status"], payee["name"]) == ("listed", "acme")
+        removal = Proposing.propose_to_all(home.world, "node0", Draft(Action.REMOVE, (ACME,), ""))
+        Proposing.reply(home.world, removal, "node1", "node2")
+        error = partner("pay", "acme", "5_000sat", fails=2)["error"]
+        assert error["code"] == "unknown-payee" and "removed" in error["text"]

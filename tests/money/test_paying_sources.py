@@ -31,7 +31,6 @@ from cluster.protocol.inputs.sources import read_source
 from cluster.protocol.records.own import ProgramsHeld
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.notes import read_note
 from lightning.onion.messages import INVOICE, INVOICE_ERROR
 from taproot import Network, offers, script_to_address
 
@@ -234,12 +233,12 @@ def test_an_address_and_its_lnurl_are_one_source_that_may_fix_the_amount(purse, 
 
 def test_the_source_is_shown_everywhere_and_the_note_stays_private(purse, payee, shop, server, monkeypatch):
     notes, read = [], requests.read_once
-    monkeypatch.setattr(requests, "read_once", lambda *given: notes.append(given[1].note) or read(*given))
+    monkeypatch.setattr(requests, "read_once", lambda *given: notes.append(given[1]) or read(*given))
     text, name = payee[0], read_source(payee[0], Network.REGTEST).name
     assert purse("pay", text, AMOUNT, "--dry-run")["source"] == name
     purse.printed("pay", text, AMOUNT, "--note", "secret", "--key", "tea")
     assert "proven: " in purse.said and "secret" not in repr((shop.requests, server.asked))
-    assert read_note(notes[0]).names == ({0: name} if "@" in name else {})
+    assert [claim.name for claim in notes[0].names] == ([name] if "@" in name else [])
     assert {event.payment.source for event in events(purse)} == {books(purse)[0]["name"]} == {name}
     for words in (["payments"], ["payments", "tea"], ["history"]):
         assert name in purse.printed(*words, *CHANNELS)

@@ -4,6 +4,7 @@
 import re
 import shlex
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from worlds.btcd import MINER
@@ -14,6 +15,7 @@ from worlds.paper_queue import QueuePocket, script_of, submission
 
 import assent
 from assent._client.payments.order import Intending
+from cluster.admin.payee_requests import PayeeNames
 from taproot import Network, script_to_address
 
 INTENTS = POLICY.replace("max_share: unlimited", "max_share: 1%") + "intents: {from: [client]}\n"
@@ -253,6 +255,7 @@ def test_python_previews_pays_bumps_and_cancels_with_intents(pocket):
 
 @pytest.mark.parametrize("words", [("acme", "500_000sat"), ("--to", "acme", "--amount", "500_000sat")])
 def test_an_intent_knows_the_name_that_a_proposal_has_added(pocket, monkeypatch, words):
-    monkeypatch.setattr("assent.node.Node.payee_names", lambda *_: {ONE: "acme"})
+    node = SimpleNamespace(_call=lambda *_: PayeeNames({ONE: "acme"}))
+    monkeypatch.setattr("assent._client.addresses.payee_names._own_node", lambda _: node)
     make(pocket, "pay", *words)
     assert pocket(*PAY, "--intent", "pay")["outcome"] == "paid"

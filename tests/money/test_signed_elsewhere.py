@@ -16,6 +16,7 @@ from assent._client.payments.programs.queued import draft_next
 from assent._client.payments.repeats.other_clients import look_at_other_clients, taken_coins
 from chain.source import NotTaken
 from cluster.errors import PeerError
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.requests.wallet_payloads import GetPayments
 from taproot import Coin, OutPoint, WalletPath
 
@@ -221,3 +222,9 @@ def test_cancel_spends_its_coin_back_and_never_sends_it(offices):
     offices.chain.confirm()
     assert [payment["status"] for payment in pocket(*LIST)["payments"]] == ["cancelled"]
     pocket(*FINISH, listed["id"], fails=4)
+
+
+def test_a_listed_spend_shows_the_names_that_its_request_had(offices):
+    offices.signed(0, 30_000, names=(ClaimedName(0, "acme"),))
+    [listed] = offices.pocket(*LIST)["payments"]
+    assert listed["note"] == "invoice 19 | names: acme"

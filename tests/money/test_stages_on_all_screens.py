@@ -8,6 +8,7 @@ from worlds.phone_app import PhoneApp
 from assent._client.books.export import Period
 from assent._client.books.journal import journal
 from assent._client.books.signers import index_signers
+from assent._client.payees.knowing import KnownNames
 from assent.cli.commands import run
 from assent.cli.known_wallet import named_wallet
 from assent.events import ignore
@@ -85,7 +86,11 @@ def test_a_cancellation_is_under_way_everywhere_until_it_is_mined(app):
         listed, shown = on_the_phone(app, payment)
         with named_wallet(ignore, app.pocket.datadir, "") as wallet:
             index_signers(wallet.ledger)
-            in_books = [row.stage for row in journal(wallet, Period(), with_unpaid=True) if row.stage]
+            in_books = [
+                row.stage
+                for row in journal(wallet, Period(), KnownNames(wallet), with_unpaid=True)
+                if row.stage
+            ]
         assert [listed, shown["stage"], *in_books] == [stage] * 3
         assert words in printed(app, "payments")
         mine(app)

@@ -12,7 +12,10 @@ from taproot import Network, script_to_address
 SCRIPTS = {name: b"\x00\x14" + bytes([n]) * 20 for n, name in enumerate(("ann", "bob", "btc", "sat", "5"))}
 ADDRESSES = {name: script_to_address(script, Network.REGTEST) for name, script in SCRIPTS.items()}
 LABELS = SimpleNamespace(
-    addresses_named=lambda name: [ADDRESSES[name]] if name in ADDRESSES else [], get=lambda kind, ref: ""
+    addresses_named=lambda name: [ADDRESSES[name]] if name in ADDRESSES else [],
+    name_of=lambda script: None,
+    is_own=lambda address: False,
+    was_removed=lambda name: False,
 )
 
 

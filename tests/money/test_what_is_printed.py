@@ -35,15 +35,15 @@ def test_an_ordinary_payment_prints_payee_fee_and_txid(pocket):
     txid = pocket(*PAY)["txid"]
     lines = pocket.said.splitlines()
     assert lines[0] == f"pay 30_000sat to {MINER}"
-    assert [line.split()[0] for line in lines[1:4]] == ["fee:", "spends", "broadcast:"]
-    assert (txid in lines[3], len(lines) <= 5) == (True, True)
+    assert [line.split()[0] for line in lines[1:5]] == ["NEW", "fee:", "spends", "broadcast:"]
+    assert (txid in lines[4], len(lines) <= 6) == (True, True)
     pocket(*PAY, "--verbose")
     assert "change: " in pocket.said
 
 
 def test_a_very_high_fee_is_shown_without_verbose(pocket):
     pocket("pay", MINER, "30,000", "sat", "--fee", "600sat/vB")
-    assert len(pocket.said.split("broadcast:")[0].splitlines()) == 4
+    assert len(pocket.said.split("broadcast:")[0].splitlines()) == 5
 
 
 def test_a_payment_whose_result_was_not_printed_is_not_made_again(pocket, monkeypatch):

@@ -85,7 +85,13 @@ class Offices:
                 yield ClientSession(ignore, party, self.world.keys["client"], book), wallet
 
     def signed(
-        self, coin: int, sats: int, by: str = "laptop", also: tuple[Payment, ...] = (), fee_sats: int = 400
+        self,
+        coin: int,
+        sats: int,
+        by: str = "laptop",
+        also: tuple[Payment, ...] = (),
+        fee_sats: int = 400,
+        names=(),
     ) -> ChainTx:
         """Have the nodes sign a payment that nobody broadcasts, and that our client's log lacks."""
         world, wallet = self.world, self.pocket.wallet
@@ -97,7 +103,9 @@ class Offices:
             fee_sats=fee_sats,
             change=WalletPath(1, 1),
         )
-        request_id, step = machine.request(wallet, psbt, "invoice 19", world.now, world.entropy())
+        request_id, step = machine.request(
+            wallet, psbt, "invoice 19", world.now, world.entropy(), names=names
+        )
         world.perform(by, step)
         assert world.run(lambda: machine.signing[request_id].final is not None)
         world.run(ms=500)

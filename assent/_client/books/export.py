@@ -15,6 +15,7 @@ from assent._client.books.cells import csv_line, escape
 from assent._client.books.journal import Period, journal
 from assent._client.books.rows import Row
 from assent._client.books.signers import index_signers
+from assent._client.payees.knowing import KnownNames
 from assent._client.payment_state.event_log import EventLog
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, StateError, UsageError
@@ -41,6 +42,9 @@ COLUMNS = (
 
 _CHANNEL_COLUMNS = ("channel_msat", "channel_fee_msat", "preimage", "channel_balance_msat", "channel")
 """The further columns of a channel wallet."""
+
+_PAYEE_COLUMNS = ("payee_status", "known_name")
+"""The last columns, so that all others keep their places."""
 
 _BYTE_ORDER_MARK = "\ufeff"
 """Without it, Excel reads the file in the computer's legacy encoding."""
@@ -109,22 +113,24 @@ def write_csv(lines: Generator[str], path: Path, *, replace: bool) -> Exported:
 
 def _lines(wallet: SyncedWallet, log: EventLog, period: Period, *, with_unpaid: bool) -> Generator[str]:
     index_signers(wallet.ledger)
+    payees = KnownNames(wallet)
     with wallet.book.reading():
         require_complete(wallet, log)
         has_channels = is_channel_wallet(wallet.known.wallet.charter)
-        rows = journal(wallet, period, with_unpaid=with_unpaid)
+        rows = journal(wallet, period, payees, with_unpaid=with_unpaid)
         yield from csv_of(rows, wallet.book.height, has_channels=has_channels)
 
 
 def csv_of(rows: Iterable[Row], tip: int, *, has_channels: bool) -> Iterator[str]:
     """Yield the header and a line for each row, with the balances after it. The chain ends at height `tip`."""
     columns = COLUMNS + (_CHANNEL_COLUMNS if has_channels else ())
-    yield _BYTE_ORDER_MARK + csv_line(columns)
+    yield _BYTE_ORDER_MARK + csv_line(columns + _PAYEE_COLUMNS)
     balance_sats = channels_msat = 0
     for row in rows:
         balance_sats += row.change_sats
         channels_msat += row.channel_change_msat
-        yield csv_line(_cells(row, tip, balance_sats, channels_msat)[: len(columns)])
+        cells = _cells(row, tip, balance_sats, channels_msat)[: len(columns)]
+        yield csv_line((*cells, row.payee_status or "", escape(row.known_name)))
 
 
 def require_complete(wallet: SyncedWallet, log: EventLog) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,7 +20,7 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo as HeldCoin
-from cluster.protocol.records.payments import PaymentRecord
+from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 from cluster.protocol.requests.payment_results import OutputInfo
 from cluster.protocol.requests.wallet_results import (
     Balance,
@@ -30,6 +31,9 @@ from cluster.protocol.requests.wallet_results import (
 )
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import script_to_address
+
+if TYPE_CHECKING:
+    from assent._client.payees.knowing import KnownNames
 
 __all__ = [
     "ChannelChange",
@@ -145,15 +149,19 @@ def history(wallet: SyncedWallet, newest: int | None = None) -> History:
 
     With `newest`, return only that many transactions, and nothing that moved within channels.
     """
+    from assent._client.payees.knowing import KnownNames  # imported late: a balance names no payee
+
     unfinished = tuple(_unfinished(wallet, wallet.ledger.state()))
     unsent = {entry.txid for entry in unfinished if entry.state == "signed"}
     transactions = wallet.book.history(newest)
     txids = [tx.txid for tx in transactions]
     records = dict(payment_records(wallet.ledger, txids))
     labels = history_labels(wallet.ledger, txids, records)
+    names = KnownNames(wallet)
     entries = tuple(
         _with_payment(
             wallet,
+            names,
             records.get(tx.txid),
             HistoryEntry(
                 txid=(txid := shown_txid(tx.txid)),
@@ -197,6 +205,8 @@ def _with_channels(wallet: SyncedWallet, result: History, *, is_whole: bool) -> 
             channel_kind=transfer.kind.value,
             fee_sats=transfer.fee_sats if transfer.payment else entry.fee_sats,
             payee="",
+            payee_status=None,
+            is_payee_claimed=False,
             payees=0,
             paid_sats=0,
         )
@@ -208,10 +218,17 @@ def _with_channels(wallet: SyncedWallet, result: History, *, is_whole: bool) -> 
     return replace(result, entries=tuple(entries), lightning=lightning, channel_changes=tuple(changes))
 
 
-def _with_payment(wallet: SyncedWallet, record: PaymentRecord | None, entry: HistoryEntry) -> HistoryEntry:
+def _with_payment(
+    wallet: SyncedWallet, names: KnownNames, record: PaymentRecord | None, entry: HistoryEntry
+) -> HistoryEntry:
     if record is None:
         return entry
     network = wallet.book.wallet.network
     outputs = (OutputInfo(script_to_address(o.script, network), o.sats, o.name) for o in record.outputs)
     entry = replace(entry, payment=record.id.hex())
-    return entry.paying(record.kind, next(outputs, None), len(record.outputs), record.note)
+    entry = entry.paying(record.kind, next(outputs, None), len(record.outputs), record.note)
+    if not entry.payee or record.kind is PaymentKind.INVOICE:
+        return entry
+    status, name = names.of(record.outputs[0].script)
+    is_claimed = bool(record.outputs[0].name) and not name
+    return replace(entry, payee=name or entry.payee, payee_status=status, is_payee_claimed=is_claimed)

@@ -9,6 +9,7 @@ from heapq import merge
 from assent._client.books.channel_rows import ChannelRows
 from assent._client.books.rows import Row, RowKind
 from assent._client.books.transactions import RowMaker, StoredTx
+from assent._client.payees.knowing import KnownNames
 from assent._client.payment_state.channel_history import movements
 from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.database import WalletDb
@@ -63,13 +64,13 @@ class Period:
 _ALWAYS = Period()
 
 
-def journal(wallet: SyncedWallet, period: Period, *, with_unpaid: bool) -> Iterator[Row]:
+def journal(wallet: SyncedWallet, period: Period, payees: KnownNames, *, with_unpaid: bool) -> Iterator[Row]:
     """Yield the rows of a period. If it has a start, the first row is the balance before it.
 
     `with_unpaid` adds the payments that have moved no money. Call this inside one `reading` of the database.
     """
     channels = ChannelRows(wallet.ledger) if is_channel_wallet(wallet.known.wallet.charter) else None
-    maker = RowMaker(wallet, {} if channels is None else channels.transfers)
+    maker = RowMaker(wallet, {} if channels is None else channels.transfers, payees)
     if period.from_s is not None:
         yield opening_row(_moved(wallet, maker, channels, Period(until_s=period.from_s)), period.from_s)
     yield from _moved(wallet, maker, channels, period)

@@ -17,6 +17,7 @@ from assent._client.books.rows import Row
 from assent._client.books.signers import index_signers
 from assent._client.books.transactions import RowMaker
 from assent._client.books.unexplained import Amount
+from assent._client.payees.knowing import KnownNames
 from assent._client.payment_state.channel_history import Movement, numbered_movements
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payment_state.forwards import numbered_forwards
@@ -60,15 +61,18 @@ class BooksPages:
         if not index_signers(wallet.ledger, _SIGNER_PAGES):
             return BooksPage(b"", is_first=True, has_more=True)
         start_log(wallet.book)
+        payees = KnownNames(wallet)
         with wallet.book.reading():
             require_complete(wallet, log)
-            return self._page(wallet, _decoded(cursor))
+            return self._page(wallet, _decoded(cursor), payees)
 
-    def _page(self, wallet: SyncedWallet, cursor: Cursor | None) -> BooksPage:
+    def _page(self, wallet: SyncedWallet, cursor: Cursor | None, payees: KnownNames) -> BooksPage:
         channels = ChannelRows(wallet.ledger) if is_channel_wallet(wallet.known.wallet.charter) else None
         transfers = {} if channels is None else channels.transfers
-        maker = RowMaker(wallet, transfers)
-        context = hashlib.sha256(msgpack.encode((maker.names, sorted(transfers.items())))).digest()
+        maker = RowMaker(wallet, transfers, payees)
+        context = hashlib.sha256(
+            msgpack.encode((maker.names, payees.version, sorted(transfers.items())))
+        ).digest()
         changes = changes_after(wallet.book, cursor, context)
         groups: list[RowGroup] = []
         if channels is not None:

@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.messages.types import MAX_NODES
 from cluster.protocol.requests.bounds import MAX_SATS, HexText, LongText, Sats, Seconds, ShortText, SignedSats
 from cluster.protocol.requests.payment_stages import Stage
@@ -70,6 +71,7 @@ class Row(Payload, frozen=True, kw_only=True):
         stage: how far a payment has come that has moved no money.
         unpaid_sats: the amount of a payment or deposit that moved no money.
         channel_msat, channel_fee_msat: as `sats` and `fee_sats`, for money in channels, which is not in the balance.
+        payee_status, known_name: what the client knows about the payee today. `name` may be only a claim.
     """
 
     time_s: Seconds | None = None
@@ -92,6 +94,8 @@ class Row(Payload, frozen=True, kw_only=True):
     channel_fee_msat: _Msat | None = None
     preimage: HexText = ""
     channel: HexText = ""
+    payee_status: PayeeStatus | None = None
+    known_name: ShortText = ""
     kind: RowKind  # last, so that a sender can omit no field, and few bytes cannot become many rows in memory
 
     def confirmations(self, tip: int) -> int | None:

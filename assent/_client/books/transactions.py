@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from assent._client.books.channel_rows import Transfer
 from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signer_names, signers_of
+from assent._client.payees.knowing import KnownNames
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.channel_history import Movement
 from assent._client.payment_state.labels import payment_label
@@ -56,8 +57,9 @@ class _Coin(NamedTuple):
 class RowMaker:
     """Makes the rows of one wallet's transactions and payments. Use it inside one `reading` of the database."""
 
-    def __init__(self, wallet: SyncedWallet, transfers: Mapping[bytes, Transfer]) -> None:
+    def __init__(self, wallet: SyncedWallet, transfers: Mapping[bytes, Transfer], payees: KnownNames) -> None:
         self._transfers = transfers
+        self._payees = payees
         self._ledger = wallet.ledger
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
         party = wallet.ledger.party
@@ -223,7 +225,9 @@ class RowMaker:
 
     def _to_payee(self, row: Row, output: PaymentOutput) -> Row:
         address = script_to_address(output.script, self._book.wallet.network) or ""
-        return replace(row, address=address, name=output.name or self._labels.get("addr", address))
+        status, known_name = self._payees.of(output.script)
+        name = output.name or self._labels.get("addr", address) or known_name
+        return replace(row, address=address, name=name, payee_status=status, known_name=known_name)
 
     def _deposit(self, base: Row, tx: StoredTx, coin: _Coin) -> Row:
         is_old_change = tx.is_stand_in and coin.branch != RECEIVE

@@ -11,10 +11,10 @@ from pathlib import Path
 from assent._client.parsing.batch_columns import BITCOIN_NAME, OTHER_CURRENCY, Columns, split_unit
 from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
 from assent._client.parsing.link_texts import payee_warnings
+from assent._client.parsing.named_payees import payee_or_wallet
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
-from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import linked_source
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table, read_table, words_of
@@ -214,7 +214,7 @@ class _BatchReader:
             raise self._error(
                 row, "is a row of units; delete it, and put the unit in the header, as in `amount (BTC)`"
             )
-        destination = read_destination(address, self.network, where)
+        destination = payee_or_wallet(address, self.network, where)
         amount = agreed_sats(where, {"the link": destination.sats, **dict(self._amounts(row, columns))})
         if amount is None and header is not None and not columns.amounts:
             raise self._error(header, "no column is named amount, `amount (BTC)` or `amount (sat)`")
@@ -222,7 +222,7 @@ class _BatchReader:
             where,
             destination.script,
             amount,
-            row.cell(columns.name) or destination.label,
+            (destination.script and row.cell(columns.name)) or destination.label,
             destination.invoice,
             row.line,
             linked_source(address, self.network),

@@ -14,7 +14,10 @@ MAX_PAYEES = MAX_OUTPUTS - 1
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A payee as it was typed or listed. `where` names its place in messages, and `sats` is None if not given."""
+    """A payee as it was typed or listed. `where` names its place in messages, and `sats` is None if not given.
+
+    With `is_typed`, the address was found by `name`. `script` is empty until a wallet's name has been resolved.
+    """
 
     where: str
     script: bytes
@@ -23,6 +26,7 @@ class Entry:
     invoice: Invoice | None = None
     line: int = 0
     source: Source | None = None
+    is_typed: bool = False
 
 
 def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> UsageError:

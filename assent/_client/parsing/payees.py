@@ -10,9 +10,10 @@ from itertools import accumulate
 from pathlib import Path
 
 from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
+from assent._client.parsing.named_payees import Wallets, named_destination, payee_or_wallet
+from assent._client.payment_state.contacts import Contacts
 from cluster.errors import UsageError
 from cluster.io.settings.user_files import unwrapped
-from cluster.io.walletdb.labels import Labels
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import (
     Destination,
@@ -21,14 +22,14 @@ from cluster.protocol.inputs.destinations import (
     names_invoice,
     parse_invoice,
     payee_name,
-    read_destination,
 )
 from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
 from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
 from cluster.protocol.inputs.spaced_addresses import joined_groups
+from policy.profile.named_wallets import WALLET
 from policy.profile.wording import sats, shown
-from taproot import Invoice, Network, least_sats, script_to_address
+from taproot import Invoice, Network, least_sats
 from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import is_link, read_link
 
@@ -57,6 +58,8 @@ class Payee:
     source: Source | None = field(default=None, compare=False)
     new_address: bool = False
     """The requester says that the listed payee `name` has changed its address to this one."""
+    is_typed: bool = field(default=False, compare=False)
+    """The address was found by `name`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,16 +78,17 @@ class PayeeList:
 def read_payees(
     arguments: Sequence[str],
     network: Network,
-    labels: Labels,
+    labels: Contacts,
     *,
     batch: Path | None = None,
     everything: bool = False,
     prefer_invoice: bool = False,
+    wallets: Wallets | None = None,
 ) -> PayeeList:
     """Parse `PAYEE AMOUNT PAYEE AMOUNT ...` and the CSV file `batch`. Raise UsageError if any of it is unclear.
 
-    A payee is an address, a `bitcoin:` link, an address's label, a Lightning invoice or a source of invoices. An amount
-    is written as `0.005btc` or `0.005 BTC`, and is optional after a link that includes one.
+    A payee is an address, a `bitcoin:` link, an address's label, one of `wallets`, a Lightning invoice or a source
+    of invoices. An amount is written as `0.005btc` or `0.005 BTC`, and is optional after a link with one.
 
     Args:
         everything: all funds go to one payee, for whom no amount may be given.
@@ -112,8 +116,8 @@ def read_payees(
             )
         return PayeeList(invoice=parse_invoice(arguments[0], network).text)
     listed, warnings = _listed_entries(batch, network) if batch else ([], [])
-    entries = [*_typed_entries(arguments, network, labels), *listed]
-    payees = _checked(entries, network, labels, everything=everything)
+    entries = _with_wallets([*_typed_entries(arguments, network, labels, wallets), *listed], wallets)
+    payees = _checked(entries, labels, everything=everything)
     warnings += [
         f"{name} is the label of a Bitcoin address, which is paid; for the Lightning address, write lightning:{name}"
         for name in (shown(text, 100) for text in arguments if names_source(text))
@@ -129,7 +133,7 @@ def _invoices_in(arguments: Sequence[str], network: Network) -> Iterator[Invoice
 
 
 def _means_source(
-    arguments: Sequence[str], network: Network, labels: Labels, *, skips_address: bool, everything: bool
+    arguments: Sequence[str], network: Network, labels: Contacts, *, skips_address: bool, everything: bool
 ) -> bool:
     """Return True if the first payee is a source, or a link whose amount only its source can take."""
     text = arguments[0]
@@ -162,21 +166,25 @@ def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entr
     from assent._client.parsing.batch import parse_batch
 
     entries, warnings = parse_batch(unwrapped(data, path), path, network)
-    payees = _checked(entries, network, None, everything=False)
+    payees = _checked(_with_wallets(entries, None), None, everything=False)
     return entries, PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
 
 
 def listed_payees(
-    outputs: Sequence[tuple[str, int | None, str]], network: Network, labels: Labels
+    outputs: Sequence[tuple[str, int | None, str]],
+    network: Network,
+    labels: Contacts,
+    wallets: Wallets | None = None,
 ) -> tuple[Payee, ...]:
     """Check a program's (address, sats, name) triples by the rules of `read_payees`. Raise UsageError if one fails.
 
-    An address may be a `bitcoin:` link, whose amount then makes `sats` optional. It is never looked up as a label.
+    An address may be a `bitcoin:` link, whose amount then makes `sats` optional, or `wallet:NAME`.
+    It is never looked up as a label.
     """
     if len(outputs) > MAX_PAYEES:
         raise too_many_payees(f"{len(outputs):,}")
     entries = [_listed_entry(f"payee {n}", *output, network) for n, output in enumerate(outputs, 1)]
-    return _checked(entries, network, labels, everything=False)
+    return _checked(_with_wallets(entries, wallets), labels, everything=False)
 
 
 def with_new_addresses(payees: Sequence[Payee], names: Sequence[str]) -> tuple[Payee, ...]:
@@ -196,19 +204,35 @@ def with_new_addresses(payees: Sequence[Payee], names: Sequence[str]) -> tuple[P
 
 
 def _listed_entry(where: str, address: str, amount: int | None, name: str, network: Network) -> Entry:
-    destination = read_destination(address, network, where)
+    destination = payee_or_wallet(address, network, where)
     if amount is not None and not 0 < amount <= MAX_MONEY_SATS:
         raise UsageError(
             f"{where}: the amount must be above 0 and at most 21 million BTC", code="invalid-amount"
         )
     agreed = agreed_sats(where, {"the link": destination.sats, "`sats`": amount})
-    name, source = name or destination.label, linked_source(address, network)
+    name, source = (destination.script and name) or destination.label, linked_source(address, network)
     return Entry(where, destination.script, agreed, name, destination.invoice, source=source)
 
 
-def _checked(
-    entries: Sequence[Entry], network: Network, labels: Labels | None, *, everything: bool
-) -> tuple[Payee, ...]:
+def _with_wallets(entries: Sequence[Entry], wallets: Wallets | None) -> list[Entry]:
+    return [entry if entry.script else _paying_wallet(entry, wallets) for entry in entries]
+
+
+def _paying_wallet(entry: Entry, wallets: Wallets | None) -> Entry:
+    if wallets is None:
+        raise UsageError(
+            f"{entry.where}: a wallet's name works only with `assent pay` or an API of its client; "
+            "give one of its addresses",
+            code="invalid-address",
+        )
+    try:
+        return replace(entry, script=wallets.script(entry.name.removeprefix(WALLET), entry.sats or 0))
+    except UsageError as error:
+        error.args = (f"{entry.where}: {error}",)
+        raise
+
+
+def _checked(entries: Sequence[Entry], labels: Contacts | None, *, everything: bool) -> tuple[Payee, ...]:
     if not entries:
         raise UsageError("no payee was given", code="no-payee")
     if everything and len(entries) > 1:
@@ -218,28 +242,40 @@ def _checked(
         Payee(
             entry.script,
             _sweep_sats(entry) if everything else _sats(entry),
-            _name(entry, network, labels),
+            _name(entry, labels),
             entry.invoice,
             entry.source,
+            is_typed=entry.is_typed,
         )
         for entry in entries
     )
 
 
-def _typed_entries(arguments: Sequence[str], network: Network, labels: Labels) -> Iterator[Entry]:
+def _typed_entries(
+    arguments: Sequence[str], network: Network, labels: Contacts, wallets: Wallets | None
+) -> Iterator[Entry]:
     rest, number = list(arguments), 0
     while rest:
         number += 1
         where, source = f"payee {number}", linked_source(rest[0], network)
-        destination = _destination(rest.pop(0), network, labels, where)
+        payee = rest.pop(0)
+        destination = _destination(payee, network, labels, wallets, where)
         length = _amount_length(rest, labels)
         typed = amount_sats(" ".join(rest[:length]), where) if length else None
         del rest[:length]
         amount = agreed_sats(where, {"the link": destination.sats, "the command": typed})
-        yield Entry(where, destination.script, amount, destination.label, destination.invoice, source=source)
+        yield Entry(
+            where,
+            destination.script,
+            amount,
+            destination.label,
+            destination.invoice,
+            source=source,
+            is_typed=destination.label == payee,
+        )
 
 
-def _amount_length(arguments: Sequence[str], labels: Labels) -> int:
+def _amount_length(arguments: Sequence[str], labels: Contacts) -> int:
     """Return how many of the leading arguments are meant as an amount: 2 for `5 btc`, 1 for `5btc`, or 0.
 
     `btc` after a number is always the unit, even if a payee has that label. A mistyped amount such as `5 stas`
@@ -257,23 +293,19 @@ def _amount_length(arguments: Sequence[str], labels: Labels) -> int:
     return 1 if unit_of(first) or not first[0].isalpha() else 0
 
 
-def _destination(payee: str, network: Network, labels: Labels, where: str) -> Destination:
+def _destination(
+    payee: str, network: Network, labels: Contacts, wallets: Wallets | None, where: str
+) -> Destination:
     try:
-        return read_destination(payee, network, where)
+        return payee_or_wallet(payee, network, where)
     except UsageError as error:
         if error.code != "invalid-address":
             raise
         problem = str(error)
-    # Labels come second, or an imported label that looks like an address or a link could redirect a payment.
-    addresses, name = [] if is_link(payee) or not payee else labels.addresses_named(payee), shown(payee, 100)
-    if len(addresses) == 1:
-        script = read_destination(addresses[0], network, f"the address labelled {name}").script
-        return Destination(script, label=payee)
-    if addresses:
-        raise UsageError(
-            f"{len(addresses)} addresses have the label {name}; pay to the address instead",
-            code="ambiguous-payee",
-        )
+    # Names come second, or an imported label that looks like an address or a link could redirect a payment.
+    if payee and not is_link(payee) and (named := named_destination(payee, network, labels, wallets)):
+        return named
+    name = shown(payee, 100)
     if not looks_like_payee(payee):
         problem = f"`{name}` is not an address or a known label; to pay by name, first run `assent label ADDRESS NAME`"
     raise UsageError(problem, code="unknown-payee")
@@ -312,10 +344,10 @@ def _sweep_sats(entry: Entry) -> int:
     return 0
 
 
-def _name(entry: Entry, network: Network, labels: Labels | None) -> str:
+def _name(entry: Entry, labels: Contacts | None) -> str:
     if entry.name or labels is None:
         return payee_name(entry.name)
-    return payee_name(labels.get("addr", script_to_address(entry.script, network) or ""))
+    return payee_name(labels.name_of(entry.script) or "")
 
 
 def _repeat_warnings(entries: Sequence[Entry]) -> Iterator[str]:

@@ -9,10 +9,12 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from assent._client.datadir.records import reading_records, wallets_of_client
+from assent._client.payment_state.contacts import Contacts
 from assent._client.payment_state.doubts import doubt_open_payments
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.paid_payees import index_backlog
 from assent._client.payment_state.refused_coins import RefusedCoins
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_other_payment, index_record
 from assent._client.payment_state.turns import LockTurns
@@ -22,7 +24,7 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.io.presence import exists
 from cluster.io.storage.witness import Witness
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import Labels, pass_on_labels
+from cluster.io.walletdb.labels import pass_on_labels
 from cluster.io.walletdb.swaps import Swaps
 from cluster.process.party import Party
 from cluster.protocol.records.log import Body, Head
@@ -70,7 +72,7 @@ class Ledger:
         self.book, self.wallet_id, self.party = book, wallet_id, party
         self.index, self.swaps = PaymentIndex(book), Swaps(book)
         lay_out_facts(book)
-        self.labels = Labels(book, None if party is None else self)
+        self.labels = Contacts(book, None if party is None else self)
         self.refused = RefusedCoins(book)
         self.tip: int | None = None
         self.extent = Extent.ALL
@@ -241,4 +243,5 @@ class Ledger:
                 if (height - first + 1) % _REPORT_EVERY == 0:
                     self._progress(PaymentsIndexed(height + 1, store.height))
             pass_on_labels(db)
+            index_backlog(db, self.book)
             db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))

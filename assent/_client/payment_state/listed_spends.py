@@ -15,8 +15,10 @@ from msgspec import Struct, msgpack
 from assent._client.payment_state.model import fingerprint
 from cluster.devices.activity import ListedRequest
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, PaymentOutput
 from cluster.protocol.requests.recent import MAX_SIGNED
+from cluster.protocol.requests.subject import Subject
 from taproot import CHANGE, OutPoint
 
 __all__ = [
@@ -91,7 +93,7 @@ class ListedSpend(Struct, frozen=True):
             payees=payees,
             fingerprints=(*(fingerprint(kind, outputs) for kind in kinds), *invoices),
             fee_sats=spend.fee_sats,
-            note=request.subject.note,
+            note=_note_with_names(request.subject),
             has_swap=bool(spend.swaps),
             seen_ms=request.seen_ms or now_ms,
             expires_ms=request.expires_at_ms,
@@ -102,6 +104,13 @@ class ListedSpend(Struct, frozen=True):
     def inputs(self) -> set[OutPoint]:
         """The coins that it spends."""
         return {OutPoint(*outpoint) for outpoint in self.outpoints}
+
+
+def _note_with_names(subject: Subject) -> str:
+    """Return a request's note with as many of its payees' names as fit, so that an owner can tell equal bills apart."""
+    names = ", ".join(claim.name for claim in subject.names)
+    text = " | ".join(filter(None, (subject.note, names and f"names: {names}")))
+    return text if len(text) <= MAX_NOTE_CHARS else f"{text[: MAX_NOTE_CHARS - 1]}…"
 
 
 class ListedSpends:

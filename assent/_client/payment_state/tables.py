@@ -12,6 +12,7 @@ from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_a
 from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
+from assent._client.payment_state.paid_payees import PAID_REBUILT, PAID_TABLES, index_forgotten
 from assent._client.payment_state.payee_texts import TEXTS_TABLE, index_texts
 from assent._client.payment_state.sources import SOURCE_TABLE, index_source
 from assent._client.payment_state.unrecorded import Fact, index_fact
@@ -26,7 +27,7 @@ from cluster.protocol.records.journal import (
     UsedRecord,
 )
 from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.own import LabelRecord, MissedSpend, PaymentReleased
+from cluster.protocol.records.own import LabelRecord, MissedSpend, PayeeForgotten, PaymentReleased
 from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     FACT_KINDS,
@@ -108,6 +109,7 @@ TABLES = (
     + ADDRESS_KEY_TABLE
     + LINK_TABLE
     + TEXTS_TABLE
+    + PAID_TABLES
     + SOURCE_TABLE
     + INTENT_TABLE
     + doubts.DOUBT_TABLES
@@ -118,6 +120,7 @@ TABLES = (
 """The SQL schema. Only broadcast evidence is not rebuilt from the record log; the driver fetches it."""
 
 _REBUILT = (
+    *PAID_REBUILT,
     *("channel_account", "side_record", "untold_booking", "receipt_list", "loop_out"),
     *("app_token", "app_charge", "app_transaction", "forward", "forward_list", "forward_status"),
     *("movement", "movement_list", "channel_sum", "tagged_spend", "shown_spend"),
@@ -152,7 +155,7 @@ _PAYMENT_KINDS = frozenset(
 INDEXED_KINDS = _PAYMENT_KINDS | {
     *("payment-link", "payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
     *("payment-texts", "address", "address-key", "label", "used", *TOKEN_KINDS, *CHANNEL_KINDS, *FACT_KINDS),
-    "spend-shown",
+    *("spend-shown", "payee-forgotten"),
 }
 
 
@@ -241,6 +244,8 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
             index_fact(db, entry)
         case LabelRecord():
             index_label(db, entry)
+        case PayeeForgotten():
+            index_forgotten(db, entry)
         case AddressKeyRecord():
             index_address_key(db, entry)
         case _:

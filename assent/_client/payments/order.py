@@ -95,6 +95,7 @@ class Order:
         ignores_links: pay the invoice or the source, although another part of a link that named it was paid.
         payee_texts: what an LNURL's server sent with the invoice, if anything.
         new_addresses: the scripts of the payees whose address the requester says to have changed.
+        typed: the scripts of the payees that were found by their names.
     """
 
     kind: PaymentKind
@@ -128,6 +129,7 @@ class Order:
     payee_texts: PayeeTexts | None = None
     coin_names: str = ""
     new_addresses: tuple[bytes, ...] = ()
+    typed: frozenset[bytes] = frozenset()
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -199,7 +201,8 @@ class Order:
         order = self.beside(payees[0].source, 1000 * payees[0].sats) if len(payees) == 1 else self
         outputs = tuple(output_of(p.script, p.sats, p.name) for p in payees)
         new_addresses = tuple(payee.script for payee in payees if payee.new_address)
-        return replace(order, outputs=outputs, links=links, new_addresses=new_addresses)
+        typed = frozenset(payee.script for payee in payees if payee.is_typed)
+        return replace(order, outputs=outputs, links=links, new_addresses=new_addresses, typed=typed)
 
     def beside(self, source: Source | None, msat: int) -> Order:
         """Return the order for the address or the invoice of a link that may also have a source."""

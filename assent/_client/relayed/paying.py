@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from assent._client.events import CoinsSpent, ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
+from assent._client.payees.knowing import payees_in
 from assent._client.payment_state.model import HOLDING
 from assent._client.payments.commands.dry_run import Preview
 from assent._client.payments.events import InvoiceDescribed, WithdrawalPlanned
@@ -32,6 +33,8 @@ from cluster.admin.pending import RequestShown
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
+from cluster.protocol.payees.knowledge import Knowledge
+from cluster.protocol.payees.shown import Payment as ShownPayment
 from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.payment_results import PaymentInfo
@@ -87,6 +90,7 @@ class RelayedCommand:
         payment: the latest report of the payment that the command is about.
         may_be_stored: the instruction was sent, and the first device has not refused it.
         source: the typed source of invoices, or that of the typed link.
+        knowledge: what this device knows about payees, if it pays any.
     """
 
     service: ServiceConnection
@@ -97,6 +101,7 @@ class RelayedCommand:
     payment: PaymentInfo | None = None
     may_be_stored: bool = False
     source: Source | None = None
+    knowledge: Knowledge | None = None
     _invoice: Invoice | None = None
     _from_amount: bool = False
     _is_new_bill: bool = False
@@ -122,7 +127,14 @@ class RelayedCommand:
         change_sats = sum(out.amount_sats for out in spend.outputs if out.path and out.path.branch == CHANGE)
         trouble = "only the first device can ask the nodes"
         return Preview(
-            coins, spend.fee_sats, change_sats, spend.signed_vsize, (), trouble, labels=drafted.labels
+            coins,
+            spend.fee_sats,
+            change_sats,
+            spend.signed_vsize,
+            (),
+            trouble,
+            labels=drafted.labels,
+            payees=self._payees(subject, order),
         )
 
     def pay(self, order: Order) -> PaymentResult:
@@ -182,7 +194,8 @@ class RelayedCommand:
                 outcome = Outcome.PENDING
             else:
                 outcome = Outcome.NOT_PAID if self._is_new_bill and not needs_payment else None
-            error.facts = {"payment": self.payment, "outcome": outcome}
+            named = {key: fact for key, fact in error.facts.items() if key == "listed_name"}
+            error.facts = {"payment": self.payment, "outcome": outcome, **named}
             raise
 
     def _transfer(self, order: Order) -> DraftTransfer:
@@ -258,10 +271,13 @@ class RelayedCommand:
         return drafted, subject
 
     def _show(self, subject: Subject, order: Order | None, drafted: Drafted) -> None:
-        report_payment(self.progress, subject.spend, order)
+        report_payment(self.progress, subject.spend, order, self._payees(subject, order))
         self.progress(CoinsSpent(len(subject.spend.inputs), drafted.labels, drafted.more_labels))
         if self.is_attended:
             report_needs(self.progress, self.service.node, self.service.roster, subject, drafted.psbt)
+
+    def _payees(self, subject: Subject, order: Order | None) -> tuple[ShownPayment, ...]:
+        return () if self.knowledge is None else payees_in(subject.spend, order, self.knowledge)
 
     def _follow(self, wish: GetStanding, invoice: Invoice | None = None) -> PaymentResult:
         changed_s = time.monotonic()

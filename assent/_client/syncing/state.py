@@ -13,6 +13,7 @@ from assent._client.backend.sync_progress import SyncProgress
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.payment_state.change import choose_change
 from assent._client.payment_state.channel_accounts import revert_removed_closes
+from assent._client.payment_state.contacts import Contacts
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
@@ -30,7 +31,6 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend
 from cluster.io.walletdb.backends import connect_backends, split_backends
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import Labels
 from cluster.io.walletdb.schema import has_current_version
 from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.io.walletdb.sync import follow
@@ -89,7 +89,7 @@ class SyncedWallet:
     book: WalletDb
     ledger: Ledger
     locks: PaymentLocks
-    labels: Labels
+    labels: Contacts
     swaps: Swaps
     connect: Callable[[], Source]
     connect_each: Sequence[Callable[[], Source]]
@@ -109,6 +109,9 @@ class SyncedWallet:
     """The monotonic times before which the own node is not asked for other clients' payments: for a plan or reply."""
     glanced: set[bytes] = field(default_factory=set)
     """The txids that the node listed at the last glance, which need not be verified again."""
+    names_due_s: float = 0
+    has_fresh_names: bool = False
+    """When the own node is next asked for the listed payees, for programs' payments, and whether it last answered."""
     meanwhile: Callable[[], None] | None = None
     """Takes the urgent steps of this thread while it waits for a coordinator's or the node's list of requests."""
     _rate: tuple[str, float] | None = None

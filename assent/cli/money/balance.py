@@ -392,8 +392,14 @@ def _payees(entry: HistoryEntry) -> str:
         return TITLES[entry.channel_kind]
     if entry.payees > 1:
         total = f"{sats(entry.paid_sats)} to {entry.payees:,} payees"
-        return f"{total}: {one_line(entry.payee)} and {entry.payees - 1:,} more"
-    return entry.payee and f"to {one_line(entry.payee)}"
+        return f"{total}: {_payee(entry)} and {entry.payees - 1:,} more"
+    return entry.payee and f"to {_payee(entry)}"
+
+
+def _payee(entry: HistoryEntry) -> str:
+    from cluster.admin.payee_lines import short_payee
+
+    return short_payee(entry.payee, entry.payee_status, is_claimed=entry.is_payee_claimed)
 
 
 def _quoted(label: str) -> str:

@@ -7,11 +7,14 @@ from collections.abc import Callable, Iterator, Sequence
 import click
 
 from assent._client.approver.policies import read_policies
+from assent._client.payees.forgetting import forget_payee
 from assent._client.relayed.connection import ServiceConnection
+from assent._client.syncing.state import open_wallet
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent.cli.approver_reader import reading
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.policy.at_approver import warn_of_gaps
 from assent.events import Level
@@ -29,7 +32,12 @@ __all__ = ["payees"]
 @common
 @passphrase_options
 @wallet_option
-def payees(call: Call, *, wallet: str) -> None:
+@click.option(
+    "--forget",
+    metavar="PAYEE",
+    help="Forget the wrong payee with this address or name: it loses its label, and counts as never paid.",
+)
+def payees(call: Call, *, wallet: str, forget: str | None) -> None:
     """List the payees' names, and the destinations in the policies with the rules that name them.
 
     A node reads its own policy. An approver's device asks every node, which needs the passphrase. A viewer, or a
@@ -38,8 +46,11 @@ def payees(call: Call, *, wallet: str) -> None:
     \b
     Examples:
       assent payees
+      assent payees --forget bc1q...
     """
-    if is_approver(call):
+    if forget is not None:
+        _forget(call, wallet, forget)
+    elif is_approver(call):
         with reading(call, wallet) as reader:
             shown = read_policies(reader.connection, reader.wallet)
             profiles = readable_profiles(shown)
@@ -55,6 +66,13 @@ def payees(call: Call, *, wallet: str) -> None:
         with watching(call, wallet) as synced:
             names = payee_names(synced)
         _print(call, names, _own_profile(call, synced.known.wallet.charter.name))
+
+
+def _forget(call: Call, wallet: str, payee: str) -> None:
+    datadir = call.locate("client")
+    with open_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as opened:
+        forgotten = forget_payee(opened, datadir, payee)
+    call.output.give(forgotten, f"{forgotten.address} is forgotten; the books keep its payments")
 
 
 def _fetched(call: Call, fetch: Callable[[], NamesShown], *, is_needed: bool) -> NamesShown | None:

@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from typing import TYPE_CHECKING
 
 from assent._client.addresses.payee_names import (
+    ask_own_node,
     learn_from_cluster,
     learn_from_own_node,
     with_learned_names,
@@ -125,6 +126,8 @@ def read_with_names[T](call: Call, command: PaymentCommand, read: Callable[[], T
     """Read the payees, and ask the nodes for any name that has no label here yet."""
     wallet, datadir = command.wallet, call.locate("client")
     charter, labels = wallet.known.wallet.charter, wallet.labels
+    if any(map(labels.addresses_named, typed)):
+        ask_own_node(datadir, charter, labels)  # a name may have passed from a removed payee to a new one
     return with_learned_names(
         read,
         typed,

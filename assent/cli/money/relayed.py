@@ -11,8 +11,9 @@ from functools import partial
 from msgspec.structs import asdict
 
 from assent._client.addresses.payee_names import (
-    check_at_own_node,
-    labelled,
+    ask_own_node,
+    check_claims,
+    claims_of,
     learn_from_own_node,
     with_learned_names,
 )
@@ -21,6 +22,8 @@ from assent._client.channels.payments.relayed import pay_by_channels
 from assent._client.channels.payments.sources import source_bill
 from assent._client.client_device import client_device
 from assent._client.parsing.payees import PayeeList
+from assent._client.payees.knowing import knowledge_from
+from assent._client.payment_state.contacts import Contacts
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
@@ -37,7 +40,6 @@ from assent.events import Level
 from cluster.admin.confirmations import confirmations_text
 from cluster.errors import ConfigError, Refused
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.labels import Labels
 from cluster.process.config import read_config
 from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.records.payments import PaymentKind
@@ -72,7 +74,7 @@ def pay_relayed(
     call: Call,
     wallet: str,
     order: Order,
-    read: Callable[[Network, Labels], PayeeList],
+    read: Callable[[Network, Contacts], PayeeList],
     typed: Sequence[str],
     *,
     via: Via | None,
@@ -89,9 +91,10 @@ def pay_relayed(
         showing_delivered(call.output),
         _command(call, wallet, wait_s, may_ask=not yes) as command,
         command.reporting_outcome(),
+        WalletDb.opened(command.service.node.datadir, command.service.wallet) as book,
     ):
         service = command.service
-        asked = _read_with_names(service, read, typed)
+        asked = _read_with_names(command, read, typed, book)
         _check_options(service, order, has_route=has_route)
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
@@ -121,16 +124,19 @@ def pay_relayed(
 
 
 def _read_with_names(
-    service: ServiceConnection, read: Callable[[Network, Labels], PayeeList], typed: Sequence[str]
+    command: RelayedCommand,
+    read: Callable[[Network, Contacts], PayeeList],
+    typed: Sequence[str],
+    book: WalletDb,
 ) -> PayeeList:
-    with WalletDb.opened(service.node.datadir, service.wallet) as book:
-        labels = Labels(book)
-        learn = partial(learn_from_own_node, service.node.datadir, service.wallet.charter, labels)
-        asked = with_learned_names(partial(read, service.wallet.public.network, labels), typed, labels, learn)
-        moved = {payee.name for payee in asked.payees if payee.new_address}
-        named = labelled(labels, [text for text in typed if text not in moved])
-        check_at_own_node(service.node.datadir, service.wallet.charter, labels, named)
-        return asked
+    datadir, wallet, labels = command.service.node.datadir, command.service.wallet, Contacts(book)
+    network, is_fresh = wallet.public.network, ask_own_node(datadir, wallet.charter, labels)
+    learn = partial(learn_from_own_node, datadir, wallet.charter, labels)
+    asked = with_learned_names(partial(read, network, labels), typed, labels, learn)
+    if is_fresh:
+        check_claims(claims_of(Order(PaymentKind.PAY).paying(asked.payees), network), labels)
+    command.knowledge = knowledge_from(labels, [wallet], network)
+    return asked
 
 
 def _check_options(service: ServiceConnection, order: Order, *, has_route: bool) -> None:

@@ -20,7 +20,11 @@ __all__ = ["policy_disallow"]
 @click.command("disallow", short_help="Remove a payee from every node's policy.")
 @common
 @passphrase_options
-@click.option("--wallet", default="", help="Remove it only from this wallet's policies (default: from all).")
+@click.option(
+    "--wallet",
+    default="",
+    help="Remove it only from this wallet's lists (default: from all). Wallets that do not list it ask too.",
+)
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.argument("payee")
 def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
@@ -31,6 +35,9 @@ def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
     Run the command once, on an approver's device or a node. Each node at which you may cancel changes removes the
     payee at once from the list of `change.payees`, and ends proposals that would add it. Any other node asks its owner.
     A node that is off gets the removal when it returns.
+
+    The payee loses its name. Until it is listed again, no tier or grant pays it unasked, also in other wallets that do
+    not list it themselves. Approvers can still pay its address.
 
     The command names the nodes that have not confirmed. It exits with 5 if they can sign without the others.
 
@@ -51,7 +58,10 @@ def policy_disallow(call: Call, *, payee: str, wallet: str, yes: bool) -> None:
 def _outcome(call: Call, removal: RemovalProposed) -> str:
     notes, heard = list[str](), [node for node in removal.nodes if node.state == "in-force"]
     if all(node.why == "unchanged" for node in heard):
-        notes.append("no node that answered listed it, so check the address if you meant a listed payee")
+        notes.append(
+            "no node that answered listed it, but payments to it now need approval; "
+            "check the address if you meant a listed payee"
+        )
     if removal.unconfirmed:
         notes.append(
             f"not confirmed by {', '.join(removal.unconfirmed)}, which cannot sign without the others"
@@ -85,5 +95,8 @@ def _at_node(call: Call, typed: str, wallet: str, *, skip_prompt: bool) -> Remov
 
 def _confirm(call: Call, payee: PayeeFound, *, skip_prompt: bool) -> None:
     call.output.talk(f"{payee.name or 'the payee'}: {', '.join(payee.addresses)}")
-    question = "Remove it from every node? Adding it again takes the consents and the cooldown."
+    question = (
+        "Remove it from every node, so that payments to it need approval? "
+        "Adding it again takes the consents and the cooldown."
+    )
     confirm(call, question, "not removed", skip=skip_prompt)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.inputs.proposed_payees import check_name
@@ -10,12 +12,15 @@ from cluster.protocol.inputs.text import name_key
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.payees import PayeeName
+from cluster.protocol.messages.payees import PayeeName, PayeeState
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.wallets.charter import Charter
 from curve import tagged_hash
 
-__all__ = ["AddedPayee", "added_names", "added_payees", "payees_named", "sign_name"]
+if TYPE_CHECKING:
+    from cluster.protocol.board.payee_dossier import Dossier
+
+__all__ = ["AddedPayee", "added_names", "added_payees", "payees_named", "removed_addresses", "sign_name"]
 
 
 @dataclass(slots=True)
@@ -27,6 +32,7 @@ class AddedPayee:
     name: str
     listed_at: set[bytes] = field(default_factory=set)
     dropped_at: set[bytes] = field(default_factory=set)
+    is_removed: bool = False
 
     def concerns(self, wallet_id: bytes) -> bool:
         """Return True unless it was added for another wallet. `NO_WALLET` stands for all."""
@@ -51,6 +57,7 @@ def added_payees(board: Board) -> list[AddedPayee]:
             key = kept.statement.wallet_id, body.addresses, body.name
             payee = payees.setdefault(key, AddedPayee(*key))
             (payee.listed_at if body.is_listed else payee.dropped_at).add(kept.author)
+            payee.is_removed |= body.is_removed
     return [payee for payee in payees.values() if _is_plain(payee)]
 
 
@@ -61,13 +68,35 @@ def payees_named(board: Board, name: str) -> list[AddedPayee]:
 
 def added_names(board: Board, charter: Charter) -> dict[str, str]:
     """Return the name of each address that t of a wallet's nodes list. The first name of each counts."""
-    members = {member.identity for member in charter.members}
     names: dict[str, str] = {}
-    for payee in added_payees(board):
-        if payee.name and payee.concerns(charter.wallet_id) and len(members & payee.listed_at) >= charter.t:
+    for payee in _listed(board, charter):
+        if payee.name:
             on_chain = (address for address in payee.addresses if address.isalnum())  # no descriptor or node
             names = dict.fromkeys(on_chain, payee.name) | names
     return names
+
+
+def removed_addresses(
+    board: Board, charter: Charter, removals: Iterable[Dossier] | None = None
+) -> tuple[str, ...]:
+    """Return the addresses that a node reports as removed from any wallet, unless t nodes list them for this one.
+
+    A client has no `removals`, and so knows only those of payees that a proposal had added.
+    """
+    if removals is None:
+        groups = [payee.addresses for payee in added_payees(board) if payee.is_removed]
+    else:
+        groups = [removal.addresses for removal in removals if removal.nodes_in(PayeeState.IN_FORCE)]
+    removed = {address for addresses in groups for address in addresses if address.isalnum()}
+    for payee in _listed(board, charter) if removed else ():
+        removed.difference_update(payee.addresses)
+    return tuple(sorted(removed))
+
+
+def _listed(board: Board, charter: Charter) -> list[AddedPayee]:
+    members = {member.identity for member in charter.members}
+    concerning = (payee for payee in added_payees(board) if payee.concerns(charter.wallet_id))
+    return [payee for payee in concerning if len(members & payee.listed_at) >= charter.t]
 
 
 def _is_plain(payee: AddedPayee) -> bool:

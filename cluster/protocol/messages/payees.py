@@ -64,12 +64,16 @@ class ProposedAmounts(Struct, array_like=True, frozen=True, forbid_unknown_field
     parts: ChangedParts
 
 
-class PayeeName(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The name under which a node has added a payee, and whether it still lists it. It outlasts the proposal."""
+class PayeeName(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The name under which a node has added a payee, and whether it still lists it. It outlasts the proposal.
+
+    `is_removed` tells clients, which read no removals, that one is the reason why it is no longer listed.
+    """
 
     addresses: Addresses
     name: Name
     is_listed: bool
+    is_removed: bool = False
 
 
 class Demand(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -17,6 +17,12 @@ class LabelRecord(Body, frozen=True):
     spendable: bool | None
 
 
+class PayeeForgotten(Body, frozen=True):
+    """The payments so far no longer make this payee known."""
+
+    script: bytes
+
+
 class ProgramsHeld(Body, frozen=True):
     """This client was recovered, newly enabled or replaces another, so it knows no earlier keys or unpaid addresses."""
 
@@ -84,6 +90,7 @@ class DevicesAllowed(Body, frozen=True):
 
 OWN_KINDS: dict[str, type[Body]] = {
     "label": LabelRecord,
+    "payee-forgotten": PayeeForgotten,
     "programs-held": ProgramsHeld,
     "programs-resumed": ProgramsResumed,
     "client-behind": ClientBehind,

@@ -7,6 +7,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.messages.types import Code, Count, Note
 from cluster.protocol.records.payment_terms import PaymentKind
 from cluster.protocol.requests.bounds import (
@@ -122,6 +123,8 @@ class HistoryEntry(Struct, frozen=True):
     It pays `paid_sats` to this many `payees`, of which `payee` names the first: by its name, or else its address.
     `channel_kind` is `channel-open`, `channel-close`, `channel-fee`, `loop-out`, or "" if no channel is concerned.
     `unsent` marks a signed transaction that may never have been broadcast.
+    `payee_status` is `ours`, `listed`, `removed` or `contact` if the client knows that payee today, and else None.
+    `is_payee_claimed` means that only a link, a file or a program gave it the name in `payee`.
     """
 
     txid: HexText
@@ -138,6 +141,8 @@ class HistoryEntry(Struct, frozen=True):
     note: Note = ""
     channel_kind: _ChannelKind = ""
     unsent: bool = False
+    payee_status: PayeeStatus | None = None
+    is_payee_claimed: bool = False
 
     def paying(self, kind: str, first: OutputInfo | None, count: int, note: str) -> HistoryEntry:
         """Return the entry with the facts of its payment, which has `count` payees, from `first` on."""

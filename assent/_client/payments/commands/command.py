@@ -244,8 +244,8 @@ class PaymentCommand:
         refresh(self.wallet.ledger)
         planner = partial(_without_start, planner) if self.only_follows else planner
         plan = planner(None)
-        if plan.is_new and not self._is_screened:
-            screen_names(self.wallet, plan.payment)
+        if not self._is_screened:
+            screen_names(self.wallet, plan)
         if self.confirm is not None:
             started = time.monotonic()
             report_plan(self.wallet, plan, with_approvers=True)

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from assent._client.events import SpendPrepared
+from assent._client.events import report_payment
 from assent._client.payments.drafting.drafting import coins_spent, read_payment
 from assent._client.payments.planning.plan import Plan
+from assent._client.payments.planning.summary import payees_of_plan
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import Forecast, forecast
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import UsageError
+from cluster.protocol.payees.shown import Payment
 from taproot import CHANGE
 
 __all__ = ["Forecast", "Preview", "lacks_only_intent", "preview_plan"]
@@ -22,6 +24,7 @@ class Preview(Struct, frozen=True):
     `trouble` is the error message if the nodes could not be asked, and is otherwise empty. `refused` means
     that so many would refuse that the others cannot sign. `labels` has the different labels of the coins.
     For a program, `warnings` names what its payees' links say that would be neither used nor stored.
+    `payees` says what the client knows about each payee outside the wallet.
     """
 
     coins: tuple[str, ...]
@@ -33,6 +36,7 @@ class Preview(Struct, frozen=True):
     refused: bool = False
     labels: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    payees: tuple[Payment, ...] = ()
 
 
 def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Preview:
@@ -47,7 +51,9 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
         )
     subject = read_payment(wallet, attempt.psbt, attempt.leaf, intent=plan.intent.given)
     spent = coins_spent(wallet, attempt)
-    for event in (SpendPrepared(subject.spend), spent, *plan.notices):
+    payees = payees_of_plan(wallet, plan, subject.spend)
+    report_payment(client.progress, subject.spend, plan.payment, payees)
+    for event in (spent, *plan.notices):
         client.progress(event)
     forecasts, trouble = forecast(client, subject)
     spend = subject.spend
@@ -62,7 +68,15 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
     )
     refused = not subject.possible_without(refusing)
     return Preview(
-        coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble, refused, spent.labels
+        coins,
+        attempt.fee_sats,
+        change_sats,
+        attempt.vsize,
+        forecasts,
+        trouble,
+        refused,
+        spent.labels,
+        payees=payees,
     )
 
 

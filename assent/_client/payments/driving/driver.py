@@ -35,6 +35,7 @@ from cluster.protocol.records.payments import PaymentKind, Role, StopReason, Sto
 from cluster.protocol.requests.notes import fitted_names, write_note
 from policy.judging.channel_tags import INVOICE_TWICE
 from policy.judging.tags import OWNER_NO
+from policy.profile.named_wallets import WALLET
 from taproot.choose import Draft
 
 __all__ = ["Driver", "note_of"]
@@ -207,6 +208,8 @@ def names_of(payment: Payment, attempt: Attempt) -> tuple[ClaimedName, ...]:
     names = [
         ClaimedName(index, output.name, has_moved=is_bump or script in moved)
         for index, (output, (script, _)) in enumerate(outputs)
-        if output.name and output.script == script
+        if output.name
+        and output.script == script
+        and not output.name.startswith(WALLET)  # nodes know our wallets
     ]
     return fitted_names(names, attempt.record.psbt)

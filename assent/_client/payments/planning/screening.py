@@ -4,15 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from assent._client.addresses.payee_names import check_at_cluster, check_at_own_node, claimed
+from assent._client.addresses.payee_names import (
+    Claim,
+    ask_own_node,
+    check_at_cluster,
+    check_claims,
+    claims_of,
+)
 from assent._client.payments.drafting.drafting import read_payment
 from assent._client.payments.fees import terms_of
-from assent._client.payments.order import Order
 from assent._client.payments.planning.plan import Plan
 from assent._client.session import ClientSession
 from assent._client.signing.forbidden import check_not_forbidden
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payments import AttemptRecord, Origin, PaymentKind, PaymentRecord
+from cluster.protocol.records.payments import AttemptRecord, Origin, PaymentKind
 from cluster.protocol.requests.subject import Subject
 from taproot import Payment, SpendOutput
 from taproot.choose import spend
@@ -20,11 +25,19 @@ from taproot.choose import spend
 __all__ = ["screen_names", "screen_plan"]
 
 
-def screen_names(wallet: SyncedWallet, payment: Order | PaymentRecord) -> None:
-    """Raise UsageError if this device's node knows a payee's name by another address. That needs no passphrase."""
-    if (party := wallet.ledger.party) is not None and payment.kind in (PaymentKind.PAY, PaymentKind.SWEEP):
-        named, is_local = claimed(payment, wallet.book.wallet.network), payment.origin is Origin.TERMINAL
-        check_at_own_node(party.datadir, wallet.known.wallet.charter, wallet.labels, named, is_local=is_local)
+def screen_names(wallet: SyncedWallet, plan: Plan) -> None:
+    """Act as `screen_plan` for the names, but ask this device's node, which needs no passphrase."""
+    party, charter = wallet.ledger.party, wallet.known.wallet.charter
+    if _is_screened(plan) and party is not None and ask_own_node(party.datadir, charter, wallet.labels):
+        check_claims(_claims(wallet, plan), wallet.labels, is_local=plan.payment.origin is Origin.TERMINAL)
+
+
+def _is_screened(plan: Plan) -> bool:
+    return plan.is_new and plan.payment.kind in (PaymentKind.PAY, PaymentKind.SWEEP)
+
+
+def _claims(wallet: SyncedWallet, plan: Plan) -> list[Claim]:
+    return claims_of(plan.payment, wallet.book.wallet.network, plan.order.typed if plan.order else ())
 
 
 def screen_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan, *, has_rows: bool) -> None:
@@ -32,11 +45,10 @@ def screen_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan, *, has_
 
     A plan that follows an earlier payment passes, so that a repeat gets the same answer. Do not hold the client's lock.
     """
-    payment, network = plan.payment, wallet.book.wallet.network
-    if not plan.is_new or payment.kind not in (PaymentKind.PAY, PaymentKind.SWEEP):
+    if not _is_screened(plan):
         return
-    charter, is_local = wallet.known.wallet.charter, payment.origin is Origin.TERMINAL
-    check_at_cluster(client, charter, wallet.labels, claimed(payment, network), is_local=is_local)
+    charter, is_local = wallet.known.wallet.charter, plan.payment.origin is Origin.TERMINAL
+    check_at_cluster(client, charter, wallet.labels, _claims(wallet, plan), is_local=is_local)
     if has_rows and (attempt := plan.attempt) is not None:
         subject = read_payment(wallet, attempt.psbt, attempt.leaf, intent=plan.intent.given)
         check_not_forbidden(client, subject, lambda outputs: _paying_only(wallet, attempt, subject, outputs))

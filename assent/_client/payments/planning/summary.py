@@ -3,16 +3,29 @@
 from __future__ import annotations
 
 from assent._client.events import report_payment
+from assent._client.payees.knowing import payees_of_draft
 from assent._client.payment_state.model import Payment
 from assent._client.payments.drafting.drafting import coins_spent, read_payment
 from assent._client.payments.events import WithdrawalPlanned
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.wording import summarise
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payments import Role
+from cluster.protocol.payees.shown import Payment as ShownPayment
+from cluster.protocol.records.payments import PaymentKind, Role
 from policy.profile.lock_words import Present
+from taproot import Spend
 
-__all__ = ["report_plan"]
+__all__ = ["payees_of_plan", "report_plan"]
+
+
+def payees_of_plan(wallet: SyncedWallet, plan: Plan, spend: Spend) -> tuple[ShownPayment, ...]:
+    """Return whom a plan's transaction pays. A channel's funding and a swap have no payee to recognise."""
+    is_plain = (
+        plan.payment.kind in (PaymentKind.PAY, PaymentKind.SWEEP) and not Payment(plan.payment).is_funding
+    )
+    if plan.role is Role.CANCEL or not is_plain:
+        return ()
+    return payees_of_draft(wallet, spend, plan.payment, plan.payment.id)
 
 
 def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> None:
@@ -24,7 +37,8 @@ def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> No
         progress(WithdrawalPlanned(summary, on_chain=record is not None))
     if record is not None and subject is not None:
         present = Present(None if wallet.tip is None else wallet.tip.height, wallet.ledger.now_ms())
-        report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment, present)
+        named = None if plan.role is Role.CANCEL else plan.payment
+        report_payment(progress, subject.spend, named, payees_of_plan(wallet, plan, subject.spend), present)
         progress(coins_spent(wallet, record))
     for notice in plan.notices:
         progress(notice)

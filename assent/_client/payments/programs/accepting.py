@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from assent._client.addresses.payee_names import ask_own_node, check_claims, claims_of
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status, life_ms
 from assent._client.payment_state.reporting import Reporter
@@ -51,6 +52,7 @@ MAX_PAYEES = 2_000
 """The most outputs of a queued payment. Bitcoin Core relays no transaction with more than about 2,300."""
 
 _LEAST_RATE_KVB = 1_000
+_NAMES_FRESH_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +101,7 @@ def accept(
     Without `channels`, an order to pay through channels raises ValueError.
     """
     results = list[tuple[bytes, bool] | Accepted | ClusterError]()
+    _refresh_names(wallet, submissions)
     while len(results) < len(submissions):
         results += _store_some(wallet, authority, submissions[len(results) :], channels)
     state = wallet.ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
@@ -108,6 +111,16 @@ def accept(
         else result
         for result in results
     ]
+
+
+def _refresh_names(wallet: SyncedWallet, submissions: Sequence[Submission]) -> None:
+    """Ask this device's node for the listed payees now and then. Without one, only the nodes refuse a name."""
+    party, charter = wallet.ledger.party, wallet.known.wallet.charter
+    is_named = any(it.order.is_plain and output.name for it in submissions for output in it.order.outputs)
+    is_due = is_named and time.monotonic() >= wallet.names_due_s
+    if party is not None and is_due:
+        wallet.has_fresh_names = ask_own_node(party.datadir, charter, wallet.labels)
+        wallet.names_due_s = time.monotonic() + _NAMES_FRESH_S
 
 
 def accepted_before(
@@ -234,6 +247,9 @@ class _Intake:
                 self._records += self._intent_records(order, repeat.match.id)
             return repeat.match.id, False
         check_outputs(order)
+        if self._wallet.has_fresh_names:
+            claims = claims_of(order, self._wallet.book.wallet.network)
+            check_claims(claims, self._wallet.labels, is_local=token is None)
         if token is not None:
             self.check_token(token, (repeat.replaces or repeat.elsewhere) if order.replaces else None)
         self._check_clock()

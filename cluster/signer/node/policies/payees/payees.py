@@ -467,11 +467,17 @@ class PayeeHandler(PayeeRule):
         for kept in self._node.board.of_kind(StatementKind.PAYEE_NAME, self._me):
             name, wallet_id = kept.read(PayeeName), kept.statement.wallet_id
             if name.is_listed and self._lacks(name.addresses, wallet_id):
-                self._name(wallet_id, replace(name, is_listed=False), turn)
+                is_removed = self._removed_addresses().issuperset(name.addresses)
+                self._name(wallet_id, replace(name, is_listed=False, is_removed=is_removed), turn)
                 payee = " ".join(filter(None, (*name.addresses, name.name)))
                 text = f"this node's new policy no longer lists the payee {payee}, which a proposal had added"
                 turn.notify(Notice(kept.subject, self._wallet_name(wallet_id) or "", text))
         self._may_be_undone = False
+
+    def _removed_addresses(self) -> set[str]:
+        ended = {PayeeState.REMOVED, PayeeState.CANCELLED}
+        removals = (it for it in self.book.of_kind(Action.REMOVE) if it.state_at(self._me) not in ended)
+        return {address for removal in removals for address in removal.addresses}
 
     def _is_undone(self, dossier: Dossier) -> bool:
         if dossier.kind is Action.ADD:

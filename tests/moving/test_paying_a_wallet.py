@@ -1,0 +1,62 @@
+"""A payment names another wallet of the client, and pays one of its change addresses, once."""
+
+import csv
+import io
+from pathlib import Path
+
+import pytest
+from worlds.btcd import MINER
+
+import assent
+from taproot import CHANGE, Network, address_to_script
+
+FROM = ("--wallet", "savings", "--fee", "2sat/vB")
+
+
+@pytest.fixture
+def both(solo):
+    solo.earn(900_000)
+    solo.create(name="hot")
+    return solo
+
+
+def paid(result) -> str:
+    return result["payment"]["outputs"][0]["address"]
+
+
+def test_a_wallet_is_paid_at_a_change_address_and_a_repeat_pays_nothing(both):
+    first = both("pay", "hot", "9_000sat", *FROM)
+    assert "our wallet hot" in both.said and "unverified" not in both.said
+    path = both.wallets["hot"].public.find_own(address_to_script(paid(first), Network.REGTEST))
+    assert path.branch == CHANGE
+    assert both("balance", "--wallet", "hot")["available_sats"] == 9_000
+    repeated = both("pay", "wallet:hot", "9_000sat", *FROM)
+    assert (repeated["outcome"], repeated["payment"]["id"]) == ("already_paid", first["payment"]["id"])
+
+    Path("refill.csv").write_text(f"name,address,amount\nrefill,wallet:hot,9000sat\nann,{MINER},8000sat\n")
+    keyed = both("pay", "--batch", "refill.csv", "--key", "may", *FROM)
+    assert paid(keyed) != paid(first)
+    assert both("balance", "--wallet", "hot")["available_sats"] == 18_000
+    assert both("pay", "--batch", "refill.csv", "--key", "may", *FROM)["outcome"] == "already_paid"
+
+    with assent.Wallet.open("client", name="savings") as wallet:
+        wallet.export(file := io.StringIO(newline=""))
+        entry = next(entry for entry in wallet.history() if entry.payee)
+    assert (entry.payee, entry.payee_status, entry.is_payee_claimed) == ("hot", "ours", False)
+    rows = [row for row in csv.DictReader(io.StringIO(file.getvalue())) if row["address"] == paid(first)]
+    assert [(row["payee_status"], row["known_name"]) for row in rows] == [("ours", "hot")]
+
+
+def test_a_wallets_name_is_never_guessed(both):
+    def code(name):
+        return both("pay", name, "9_000sat", *FROM, fails=2)["error"]["code"]
+
+    assert {code(name) for name in ("wallet:cold", "wallet:savings", "savings", "wallet:", "Hot")} == {
+        "unknown-payee"
+    }
+    both("label", MINER, "H0T", "--wallet", "savings")
+    assert code("hot") == code("H0T") == "ambiguous-payee"
+    [payee] = both("pay", "wallet:hot", "9_000sat", *FROM, "--dry-run")["payees"]
+    assert (payee["status"], payee["name"]) == ("ours", "hot")
+    [payee] = both("pay", f"bitcoin:{MINER}?label=wallet:hot", "9_000sat", *FROM, "--dry-run")["payees"]
+    assert (payee["status"], payee["unverified_name"]) == ("contact", "wallet:hot")
