@@ -64,32 +64,6 @@ EXAMPLES: Mapping[str, object] = {
     "HintRequest": {"hint": None},
     "LoopOutRequest": {"key": "rebalance-7", "sats": 500_000},
     "PaymentRequest": {"key": "withdrawal-1042", "outputs": _OUTPUTS, "fee_rate": 2},
-    "Payment": {
-        "": "A payee, with what the client knows about it. A field is left out if it has its default.",
-        "to": "Its address.",
-        "amount_sats": "The amount.",
-        "unverified_name": "What the request calls it. No other field comes from the request.",
-        "is_first": "False if an earlier payment to it counts. A token's counts only if an approver approved it.",
-        "status": "What it is to the client.",
-        "name": "The name of the wallet, the listed payee or the contact.",
-        "times_paid": "How many earlier payments count.",
-        "last_paid_ms": "When the last of them was started, in Unix milliseconds.",
-        "is_unusual": "It gets far more or less than the last times.",
-        "last_sats": "What it last got, if the amount is unusual.",
-        "namesake": "The other payee that is known by `unverified_name`.",
-        "said_to_have_moved": "The request says that the namesake's address has changed.",
-        "resembles": "The known payee whose address this one imitates.",
-        "attention": "Above 0 if something is new or has changed. Show the highest first.",
-    },
-    "KnownPayee": {
-        "": "A known payee that another could be mistaken for.",
-        "status": "What it is to the client.",
-        "to": "Its address, or empty for a wallet.",
-        "name": "Its name, or what an earlier request called it.",
-    },
-    "PayeeStatus": {
-        "": "One of our wallets, a removed or listed payee, a label, paid before, a look-alike, or new."
-    },
     "PreviewRequest": {"outputs": _OUTPUTS, "fee_rate": 2},
 }
 
@@ -379,6 +353,32 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "trouble": "Why the nodes could not be asked; otherwise empty.",
         "refused": "So many nodes would refuse it that the others cannot sign.",
         "warnings": "What its `bitcoin:` links say that would be neither used nor stored.",
+    },
+    "Payment": {
+        "": "A payee, with what the client knows about it. A field is left out if it has its default.",
+        "to": "Its address.",
+        "amount_sats": "The amount.",
+        "unverified_name": "What the request calls it. No other field comes from the request.",
+        "is_first": "False if an earlier payment to it counts. A token's counts only if an approver approved it.",
+        "status": "What it is to the client.",
+        "name": "The name of the wallet, the listed payee or the contact.",
+        "times_paid": "How many earlier payments count.",
+        "last_paid_ms": "When the last of them was started, in Unix milliseconds.",
+        "is_unusual": "It gets far more or less than the last times.",
+        "last_sats": "What it last got, if the amount is unusual.",
+        "namesake": "The other payee that is known by `unverified_name`.",
+        "said_to_have_moved": "The request says that the namesake's address has changed.",
+        "resembles": "The known payee whose address this one imitates.",
+        "attention": "Above 0 if something is new or has changed. Show the highest first.",
+    },
+    "KnownPayee": {
+        "": "A known payee that another could be mistaken for.",
+        "status": "What it is to the client.",
+        "to": "Its address, or empty for a wallet.",
+        "name": "Its name, or what an earlier request called it.",
+    },
+    "PayeeStatus": {
+        "": "One of our wallets, a removed or listed payee, a label, paid before, a look-alike, or new."
     },
     "PreviewRequest": {"": "A payment to preview.", "outputs": "The payees.", **_FEE, **_INTENT},
     "Reason": {

@@ -6,12 +6,16 @@ from __future__ import annotations
 import csv
 import io
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 from worlds.homely import Home
 from worlds.http_api import ApiClient, PaperApi
 from worlds.paper_service import ServedPocket
 from worlds.served import FRIEND
+from worlds.suppliers import ACME
+
+from cluster.admin.payee_requests import PayeeNames
 
 
 @pytest.fixture
@@ -191,3 +195,15 @@ def test_an_address_belongs_to_its_key_and_its_deposit_names_it(
     assert [(d["address"], d["label"], d["sats"]) for d in deposits if d["key"] == "a"] == [
         (first["address"], "Order", 70_000)
     ]
+
+
+def test_a_preview_says_who_is_paid_and_a_listed_name_needs_its_address(pocket, client, monkeypatch) -> None:
+    node = SimpleNamespace(_call=lambda *_: PayeeNames({ACME: "acme"}))
+    monkeypatch.setattr("assent._client.addresses.payee_names._own_node", lambda _: node)
+    output = {"address": FRIEND, "sats": 12_345, "name": "Acme"}
+    assert client.post("payments", {"key": "moved", "outputs": [output]}).error == (422, "payee-name-taken")
+    moved = {"outputs": [{**output, "new_address": True}], "fee_rate": 2}
+    [payee] = client.post("previews", moved)["payees"]
+    assert (payee["namesake"]["to"], payee["said_to_have_moved"]) == (ACME, True)
+    unknown = {"key": "refill", "outputs": [{"address": "wallet:hot", "sats": 12_345}]}
+    assert client.post("payments", unknown).error == (422, "unknown-payee")

@@ -59,9 +59,9 @@ def books() -> list[dict[str, str]]:
     return [row for row in csv.DictReader(io.StringIO(file.getvalue())) if row["kind"] == "pay"]
 
 
-def history_text(pocket) -> str:
+def printed(pocket, *words: str) -> str:
     pocket.capsys.readouterr()
-    assert run(["history", "--datadir", "client"]) == 0
+    assert run([*words, "--datadir", "client"]) == 0
     return " ".join(pocket.capsys.readouterr().out.split())
 
 
@@ -77,8 +77,14 @@ def test_a_links_name_stays_a_claim_in_the_draft_the_history_and_the_books(pocke
     assert f"to {GARAGE}\n  your contact “garage”\n" in pocket.said
     assert pocket("payees")["names"] == [{"address": GARAGE, "name": "garage"}]
     assert (
-        history_text(pocket).count("to “garage” (unverified)") == history_text(pocket).count("to garage") == 1
+        printed(pocket, "history").count("to “garage” (unverified)")
+        == printed(pocket, "history").count("to garage")
+        == 1
     )
+    claimed, own = (payment["id"] for payment in pocket.payments())
+    assert printed(pocket, "payments").count("(unverified name)") == 1
+    assert "“garage” (unverified)" in printed(pocket, "payments", claimed)
+    assert "unverified" not in printed(pocket, "payments", own)
     known = {row["address"]: (row["name"], row["payee_status"], row["known_name"]) for row in books()}
     assert known == {stranger(1): ("garage", "", ""), GARAGE: ("garage", "contact", "garage")}
 
@@ -190,7 +196,7 @@ def test_a_removed_payee_loses_its_name_until_another_address_is_listed_under_it
     assert len(pocket.payments()) == 1
     assert previewed(pocket, ACME, "8_000sat")["status"] == "removed"
     assert pocket("payees")["names"] == []
-    assert "the removed payee" in history_text(pocket)
+    assert "the removed payee" in printed(pocket, "history")
     add_acme(pocket.world, OTHER)
     assert previewed(pocket, "acme")["to"] == OTHER
 

@@ -60,3 +60,11 @@ def test_a_wallets_name_is_never_guessed(both):
     assert (payee["status"], payee["name"]) == ("ours", "hot")
     [payee] = both("pay", f"bitcoin:{MINER}?label=wallet:hot", "9_000sat", *FROM, "--dry-run")["payees"]
     assert (payee["status"], payee["unverified_name"]) == ("contact", "wallet:hot")
+
+
+def test_a_program_names_a_wallet_only_with_its_prefix(both):
+    with assent.Wallet.open("client", name="savings", passphrase="correct horse") as wallet:
+        [payee] = wallet.preview("wallet:hot", 9_000, fee="2sat/vB").payees
+        assert (payee.status, payee.name) == (assent.PayeeStatus.OURS, "hot")
+        with pytest.raises(assent.UsageError):
+            wallet.preview("hot", 9_000, fee="2sat/vB")

@@ -12,7 +12,7 @@ from assent._client.payees.history import PaidPayees
 from assent._client.payment_state.contacts import Contacts
 from assent._client.payment_state.ledger import Ledger
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.messages.payee_facts import PayeeStatus, Recognition
+from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.payees.knowledge import NO_HISTORY, Knowledge, NameTable
 from cluster.protocol.payees.our_wallets import our_wallets
 from cluster.protocol.payees.recognising import Paid, paid_in, who_is_paid
@@ -97,12 +97,16 @@ class KnownNames:
         knowledge = _knowledge(wallet)
         # What an address resembles is a warning before a payment, and would cost a search for each row.
         self._knowledge = replace(knowledge, contacts=_Unsearched(wallet.labels))
+        # Searching a wallet derives 2,000 addresses, and this one's are in the database.
+        self._of_others = replace(self._knowledge, wallets=knowledge.wallets[1:])
+        self._book = wallet.book
         self.version = wallet.labels.listing(), [it.wallet_id for it in knowledge.wallets]
         """It changes whenever an answer does for another reason than a label."""
 
     def of(self, script: bytes) -> tuple[PayeeStatus | None, str]:
         """Return whether a payee is ours, listed, removed or a contact, and the name that it is known by."""
-        known: Recognition = who_is_paid([Paid(script, 0)], self._knowledge)[0]
+        is_watched = self._book.rows("SELECT 1 FROM script WHERE script = ?", script)
+        [known] = who_is_paid([Paid(script, 0)], self._knowledge if is_watched else self._of_others)
         is_known = known.status not in (PayeeStatus.NEW, PayeeStatus.LOOK_ALIKE)
         return known.status if is_known else None, known.name
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import click
 
 from assent._client.books import holdings
 from assent._client.books.unpaid_reports import confirming_absence
 from assent._client.client_device import reject_viewer
+from assent._client.payees.knowing import KnownNames
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, Status
 from assent._client.payments.commands.payment_search import look_for_payments
 from assent._client.payments.results.listing import as_confirmed, kept_payment, list_payments
@@ -30,15 +31,20 @@ from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.admin.dates import local_date
+from cluster.admin.payee_lines import short_payee
 from cluster.errors import one_line
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.records.payment_terms import PaymentCondition, Role
 from cluster.protocol.records.payments import Origin
-from cluster.protocol.requests.payment_results import AttemptInfo
+from cluster.protocol.requests.payment_results import AttemptInfo, OutputInfo
 from cluster.protocol.requests.payment_stages import NOBODY_PAID, Stage, stage_of
+from policy.profile.named_wallets import WALLET
 from policy.profile.wording import rate, sats
+from taproot import address_to_script
 
 __all__ = ["payment_text", "payments", "payments_text", "show_payments"]
 
@@ -70,6 +76,11 @@ _WORDS = {
 """The words for each stage whose value does not say it."""
 
 _REVERSIBLE = NOBODY_PAID | {Stage.DUPLICATE, Stage.SWAP_PAID, Stage.SWAP_REFUNDED}
+
+_Known = Mapping[str, tuple[PayeeStatus | None, str]]
+"""What `KnownNames` says of each address."""
+
+_NOBODY: _Known = {}
 
 _NO_SERVICE = "the wallet service is not running, so answers may be missing here; start it with `assent run`"
 
@@ -117,6 +128,7 @@ def payments(call: Call, *, name: str, wallet: str, most: int, ask_coordinators:
 
 def show_payments(call: Call, name: str, wallet: str, most: int, *, asks_all: bool = False) -> None:
     """Print the payment `name`, or else the newest `most` and the open ones."""
+    known: _Known = {}
     if relayed := read_config(call.locate()).role == "person":
         from assent._client.approver.service import read_payments
         from assent.cli.people import as_person
@@ -129,17 +141,17 @@ def show_payments(call: Call, name: str, wallet: str, most: int, *, asks_all: bo
 
         listed, trouble = fetch_payments(first_device(call, wallet), name, most)
     else:
-        listed, trouble = _read_payments(call, wallet, name, most, asks_all=asks_all)
+        listed, trouble, known = _read_payments(call, wallet, name, most, asks_all=asks_all)
     facts = {"online": not trouble, "trouble": trouble}
     if trouble:
         call.output.talk(
             one_line(f"this may be out of date; cannot reach the chain backend: {trouble}"), Level.WARNING
         )
     if name:
-        text = payment_text(call.output, listed[0], is_relayed=relayed)
+        text = payment_text(call.output, listed[0], is_relayed=relayed, known=known)
         call.output.give({"payment": listed[0], **facts}, text)
     else:
-        call.output.give({"payments": listed, **facts}, payments_text(call.output, listed))
+        call.output.give({"payments": listed, **facts}, payments_text(call.output, listed, known))
 
 
 def _unlocked(call: Call, wallet: SyncedWallet) -> ClientSession:
@@ -153,7 +165,7 @@ def _unlocked(call: Call, wallet: SyncedWallet) -> ClientSession:
 
 def _read_payments(
     call: Call, wallet: str, name: str, most: int, *, asks_all: bool
-) -> tuple[list[PaymentInfo], str]:
+) -> tuple[list[PaymentInfo], str, _Known]:
     client = client_datadir(call)
     with confirming_absence(client), named_wallet(call.output.report, client, wallet, name or None) as synced:
         holdings.resend(synced)
@@ -168,10 +180,35 @@ def _read_payments(
             warn_of_stale_channels(call, synced)
         for other in () if name or wallet else wallets_with_payments(synced):
             call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
-    return listed, synced.trouble
+        known = _known_payees(
+            synced, [it for payment in listed for it in payment.outputs[: None if name else 1]]
+        )
+    return listed, synced.trouble, known
 
 
-def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
+def _known_payees(wallet: SyncedWallet, outputs: Sequence[OutputInfo]) -> _Known:
+    names, network = KnownNames(wallet), wallet.book.wallet.network
+    addresses = (output.address for output in outputs if output.address and output.address.isalnum())
+    return {address: names.of(address_to_script(address, network)) for address in addresses}
+
+
+def _is_claimed(payee: OutputInfo, known: _Known) -> bool:
+    """Return True for a name on an address that this client does not know by it. Other devices cannot tell."""
+    if not payee.name or payee.address is None or payee.address not in known:
+        return False
+    status, name = known[payee.address]
+    return name_looks(payee.name) != name_looks(WALLET + name if status is PayeeStatus.OURS else name)
+
+
+def _payee_words(payee: OutputInfo, known: _Known) -> str:
+    status, name = known.get(payee.address or "", (None, ""))
+    claim = f"  {foreign(payee.name)}" if _is_claimed(payee, known) else ""
+    if status is PayeeStatus.OURS:
+        return f"  {short_payee(name, status, is_claimed=False)}{claim}"
+    return _quoted(name) + claim if name or claim else _quoted(payee.name)
+
+
+def payments_text(output: Output, listed: Sequence[PaymentInfo], known: _Known = _NOBODY) -> str:
     """Return a table with one row for each payment."""
     if not listed:
         return "no payments yet"
@@ -179,7 +216,7 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         ["TIME", *(local_date(payment.created_ms) for payment in listed)],
         ["ID", *(payment.id[:12] for payment in listed)],
         ["STATUS", *map(_status, listed)],
-        ["PAYMENT", *(_purpose(output, payment) for payment in listed)],
+        ["PAYMENT", *(_purpose(output, payment, known) for payment in listed)],
     )
     remarks = (f"{payment.id[:12]}: {remark}" for payment in listed if (remark := _remark(payment)))
     return "\n".join((rows, *remarks))
@@ -207,9 +244,11 @@ def _awaited_change(payment: PaymentInfo) -> str:
     return awaited and f"{change} is not signed yet: {awaited}"
 
 
-def _purpose(output: Output, payment: PaymentInfo) -> str:
+def _purpose(output: Output, payment: PaymentInfo, known: _Known) -> str:
     description = _invoice_description(payment) or _server_description(payment)
     summary = output.amounts(payment.summary) + (f" {foreign(description)}" if description else "")
+    if payment.invoice is None and any(_is_claimed(payee, known) for payee in payment.outputs[:1]):
+        summary += " (unverified name)"
     return summary + _quoted(payment.note) + _quoted(payment.label)
 
 
@@ -221,9 +260,11 @@ def _server_description(payment: PaymentInfo) -> str:
     return "" if payment.payee_texts is None else payment.payee_texts.description
 
 
-def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = False) -> str:
+def payment_text(
+    output: Output, payment: PaymentInfo, *, is_relayed: bool = False, known: _Known = _NOBODY
+) -> str:
     """Return everything about one payment, one fact on each line. `is_relayed` means that this is no client."""
-    lines = list(_lines(output, payment))
+    lines = list(_lines(output, payment, known))
     if (
         payment.status in OPEN
         and payment.status is not Status.BROADCAST
@@ -236,7 +277,7 @@ def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = Fal
     return "\n".join(f"{name + ':':<10}{text}" for name, text in lines)
 
 
-def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
+def _lines(output: Output, payment: PaymentInfo, known: _Known) -> Iterator[tuple[str, str]]:
     yield "payment", payment.id
     explanation = _awaited_change(payment) or one_line(payment.explanation)
     yield "status", "; ".join(filter(None, (_status(payment), explanation)))
@@ -252,7 +293,7 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     for payee in () if payment.channel else payment.outputs:
         yield (
             "pays",
-            f"{output.amounts(sats(payee.sats))} to {payee.address or 'a script'}{_quoted(payee.name)}",
+            f"{output.amounts(sats(payee.sats))} to {payee.address or 'a script'}{_payee_words(payee, known)}",
         )
     if (count := len(payment.outputs)) > 1:
         yield (
