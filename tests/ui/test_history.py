@@ -154,7 +154,10 @@ def test_entries_that_could_not_be_renewed_are_called_old():
     "cell", ["=1+1", '"=1+1"', "-1+1", "@SUM(A1)", "a;=1+1", "a\n+1", " \uff1d1+1", '""=1+1', "\x01=1+1"]
 )
 def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
-    free = {"id": cell, "key": cell, "name": cell, "note": cell, "origin": cell, "approvers": (cell,)}
+    free = {
+        **dict.fromkeys(("id", "key", "name", "known_name", "note", "origin"), cell),
+        "approvers": (cell,),
+    }
     [row] = csv.DictReader(io.StringIO(exported(books(free))[1:], newline=""))
     assert {row[column] for column in free} == {escape(cell)}
     for field in set(Row.__struct_fields__) - set(free):
