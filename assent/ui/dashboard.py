@@ -201,6 +201,7 @@ class Dashboard:
             case wallet_acts.GetPayees():
                 return self._payees.offered(act.wallet)
             case wallet_acts.ForgetPayee():
+                self._payees.forget(act.wallet, act.to)
                 return asyncio.run(self._paying.forget_payee(act))
             case acts.ListPayees():
                 return self._payees.listed(act.wallet, fresh=act.fresh)

@@ -12,6 +12,7 @@ from assent._client.books.export import Period
 from assent._client.books.rows import Row, RowKind
 from cluster.errors import PeerError
 from cluster.protocol.inputs.text import name_key
+from cluster.protocol.messages.payee_facts import PayeeStatus
 
 __all__ = [
     "MAX_BOOKS_BYTES",
@@ -66,6 +67,8 @@ class Entry(Struct, frozen=True):
     stage: str = ""
     channel_sats: int | None = None
     channel_fee_sats: int = 0
+    payee_status: PayeeStatus | None = None
+    known_name: str = ""
 
     @property
     def direction(self) -> Direction:
@@ -101,6 +104,8 @@ def entry_of(row: Row) -> Entry:
         stage=row.stage or "",
         channel_sats=None if msat is None else msat // 1000,
         channel_fee_sats=((row.channel_fee_msat or 0) + 500) // 1000,
+        payee_status=row.payee_status,
+        known_name=row.known_name,
     )
 
 
@@ -132,7 +137,7 @@ def _has_words(entry: Entry, words: Sequence[str]) -> bool:
     if not words:
         return True
     sats = abs(entry.unpaid_sats or entry.channel_sats or entry.sats)
-    text = name_key(" ".join((entry.name, entry.note, *entry.approvers)))
+    text = name_key(" ".join((entry.name, entry.known_name, entry.note, *entry.approvers)))
     ids = f"{entry.address.lower()} {entry.txid} {entry.payment_id}"
     amounts = (str(sats), f"{sats // 10**8}.{sats % 10**8:08d}".rstrip("0"))
     # A short word is part of many addresses and ids by chance.

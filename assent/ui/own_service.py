@@ -17,8 +17,11 @@ from assent._client.coordinator import require_coordinator
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.datadir.wallets import shown_wallet
 from assent._client.keeping import NotKept, keep_all, kept_client
+from assent._client.payees.forgetting import forget_payee
+from assent._client.payees.knowing import payees_of_subject
 from assent._client.payment_state.model import LONG_LIFE_MS
 from assent._client.payments.commands.command import PaymentCommand
+from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.repeats.other_clients import look_at_other_clients
@@ -43,6 +46,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.books_payloads import GetBooks
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
@@ -50,8 +54,9 @@ from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted,
 from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.payment_results import PayeeTexts
 from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
-from taproot import RECEIVE
+from taproot import RECEIVE, script_to_address
 
 __all__ = ["OwnService"]
 
@@ -107,6 +112,27 @@ class OwnService:
                 wallet.labels.put("addr", address, label)
             keep_all(self.datadir)
 
+    def payees_of(self, name: str, draft: Subject, payment_id: bytes) -> tuple[Payment, ...]:
+        """Return whom a draft pays on chain, by what the client knows apart from the payment with this id."""
+        with self._opened(name) as wallet:
+            return payees_of_subject(wallet, draft, payment_id)
+
+    def other_wallets(self, name: str) -> list[str]:
+        """Return the names of the wallets that the wallet `name` can pay."""
+        with self._opened(name) as wallet:
+            return OwnWallets(wallet, None).names()
+
+    def wallet_address(self, name: str, payee: str, sats: int) -> str:
+        """Return the address at which the wallet `name` pays the wallet `payee`. Raise UsageError if it cannot."""
+        with self._opened(name) as wallet:
+            script = OwnWallets(wallet, None).script(payee, sats)
+            return script_to_address(script, wallet.book.wallet.network) or ""
+
+    def forget_payee(self, name: str, address: str) -> None:
+        """Act as `assent payees --forget`."""
+        with self._opened(name) as wallet:
+            forget_payee(wallet, self.datadir, address)
+
     def call(self, name: str, wish: Wish, owner: Owner | None = None) -> tuple[bytes, Result]:
         """Answer a request. Errors are raised, and not returned."""
         if owner is not None and not is_cancellation(wish):
@@ -118,6 +144,11 @@ class OwnService:
             if owner is None:
                 raise
             raise PeerError(f"{error}; it may still take effect", code="outcome-unknown") from None
+
+    @contextmanager
+    def _opened(self, name: str) -> Iterator[SyncedWallet]:
+        with self._as_writer(), named_wallet(ignore, self.datadir, name) as (_, wallet):
+            yield wallet
 
     @contextmanager
     def _as_writer(self) -> Iterator[None]:

@@ -10,6 +10,7 @@ from msgspec import Struct, structs, to_builtins
 
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
+from assent.ui.own_service import OwnService
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_verbs import GetPayee, PayeeKnown
@@ -18,11 +19,13 @@ from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.typed import Typed
 from cluster.features.phone.device.wallet_acts import Form, ReadPayee
 from cluster.protocol.inputs.destinations import looks_like_payee, payee_name
-from cluster.protocol.inputs.forms import at_field, without_marks
+from cluster.protocol.inputs.forms import at_field, form_sats, without_marks
+from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.inputs.names import check_unlike, may_be_label
 from cluster.protocol.inputs.text import name_key
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests.list_payloads import GetNames, NamesShown
+from policy.profile.named_wallets import WALLET
 from taproot import address_to_script, script_to_address
 from taproot.uri import is_link
 
@@ -68,6 +71,8 @@ class Payees:
     def resolved[Addressed: Form | ReadPayee](self, act: Addressed) -> Addressed:
         """Return the act with an address in place of a payee's name. Raise UsageError unless exactly one has it."""
         name = payee_name(without_marks(act.to))
+        if name.startswith(WALLET):
+            return self._to_wallet(act, name.removeprefix(WALLET))
         is_address = looks_like_payee(name)
         if not name or is_link(name) or (is_address and not may_be_label(name)):
             return act  # or a label could redirect an address
@@ -77,20 +82,35 @@ class Payees:
                 return act
         self.fetch(act.wallet)
         found = self.called(act.wallet, name)
+        wallets = self.service.other_wallets(act.wallet) if isinstance(self.service, OwnService) else []
+        meanings = {
+            *found,
+            *(it.to for it in self._known(act.wallet) if name_looks(it.name) == name_looks(name)),
+        }
+        meanings.update(it for it in wallets if name_looks(it) == name_looks(name))
+        if meanings == {name} and name in wallets:
+            return self._to_wallet(act, name)
         if not found and (is_address or (may_be_label(name) and ":" in name)):  # `ann@work` is only a name
             with at_field("to", problem="lightning"):
                 check_unlike(name, (payee.name for payee in self._known(act.wallet)))
             return act
         with at_field("to"):
-            if not found:
+            if not found and name not in wallets:
                 raise UsageError("this is neither an address nor a payee's name", code="unknown-payee")
-            if len(found) > 1:
+            if len(meanings) > 1:
                 raise UsageError(
                     "several addresses have this name; enter the address", code="ambiguous-payee"
                 )
         [(to, known_name)] = found.items()
         changes = {"name": act.name or known_name[:MAX_NAME_CHARS]} if isinstance(act, Form) else {}
         return structs.replace(act, to=to, **changes)
+
+    def forget(self, wallet: str, to: str) -> None:
+        """Have this device's own client, if any, forget an address's label and that it was paid."""
+        if isinstance(self.service, OwnService):
+            with suppress(UsageError):  # the client does not know it, or the nodes list it
+                self.service.forget_payee(wallet, to)
+            self.fetch(wallet)
 
     def is_shared(self, wallet: str, to: str, name: str) -> bool:
         """Return True if an address has this name from the first device or from a proposal."""
@@ -106,6 +126,17 @@ class Payees:
     def fetch(self, wallet: str) -> None:
         """Ask the first device for its names."""
         self._names[wallet] = ask(self.service, wallet, GetNames(), NamesShown)
+
+    def _to_wallet[Addressed: Form | ReadPayee](self, act: Addressed, payee: str) -> Addressed:
+        sats = (form_sats(act.amount) or 0) if isinstance(act, Form) else 0
+        with at_field("to"):
+            if not isinstance(self.service, OwnService):
+                raise UsageError(
+                    "only the first device can pay a wallet by its name; enter an address",
+                    code="invalid-payee",
+                )
+            to = self.service.wallet_address(act.wallet, payee, sats)
+        return structs.replace(act, to=to, **({"name": WALLET + payee} if isinstance(act, Form) else {}))
 
     def _known(self, wallet: str) -> list[PayeeShown]:
         return [*self._paid(wallet), *self._named(wallet), *self._added(wallet)]

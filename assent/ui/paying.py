@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -17,6 +18,7 @@ from assent.ui.acts import Batch, GetBatchFees
 from assent.ui.batches import Rows
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
+from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Owner
 from assent.ui.payees import Payees
 from assent.ui.seats import Facts
@@ -26,11 +28,14 @@ from cluster.admin.draft_verbs import CheckCancel
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
 from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
 from cluster.protocol.inputs.forms import form_rate, form_text
+from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.payees.shown import Payment
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.phone_requests import Result, Wish, expect
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
+from policy.profile.named_wallets import WALLET
 from taproot import SpendOutput
 
 __all__ = ["Paying"]
@@ -127,6 +132,15 @@ class Paying(Drafts):
                 raise
         return None
 
+    def _payees_in(self, shown: Shown, subject: Subject, weighed: DraftWeighed | None) -> Sequence[Payment]:
+        """Add what this device's own client knows: its labels, and the payments that asked nobody."""
+        known, earlier = super()._payees_in(shown, subject, weighed), shown.drafted.payment
+        if not isinstance(self.service, OwnService):
+            return known
+        payment_id = b"" if earlier is None else bytes.fromhex(earlier.id)
+        of_client = self.service.payees_of(shown.wallet.charter.name, subject, payment_id)
+        return [_merged(*both) for both in zip(known, of_client, strict=True)]
+
     def _check_cancel(self, subject: Subject, drafted: payloads.Drafted) -> None:
         check_relayed_cancel(self.node, subject, drafted)
 
@@ -137,7 +151,9 @@ class Paying(Drafts):
         self.node.call(CheckCancel(name, psbt, subject.client, txid, is_resent=True))
 
     def _offer(self, shown: Shown) -> str:
-        if self._payees.is_shared(shown.wallet.charter.name, shown.to, shown.name):
+        if shown.name.startswith(WALLET):  # the next payment to that wallet gets another address
+            shown = replace(shown, to="", name="")
+        elif self._payees.is_shared(shown.wallet.charter.name, shown.to, shown.name):
             shown = replace(
                 shown, name=""
             )  # a copy here would still be paid after the name was removed there
@@ -149,3 +165,15 @@ class Paying(Drafts):
                 self._rows.pop(oldest, None)
                 del self._drafts[oldest]
         return draft_id
+
+
+def _merged(*accounts: Payment) -> Payment:
+    """Return the account of a payee with the most telling status, and with the first namesake that any has."""
+    best = min(accounts, key=lambda payment: [*PayeeStatus].index(payment.status or PayeeStatus.NEW))
+    warned = next((payment for payment in accounts if payment.namesake), best)
+    return structs.replace(
+        best,
+        namesake=warned.namesake,
+        said_to_have_moved=warned.said_to_have_moved,
+        attention=max(best.attention, warned.attention),
+    )

@@ -8,6 +8,7 @@ import pytest
 from worlds.btcd import MINER
 
 import assent
+from assent.ui.dashboard import Dashboard
 from taproot import CHANGE, Network, address_to_script
 
 FROM = ("--wallet", "savings", "--fee", "2sat/vB")
@@ -68,3 +69,10 @@ def test_a_program_names_a_wallet_only_with_its_prefix(both):
         assert (payee.status, payee.name) == (assent.PayeeStatus.OURS, "hot")
         with pytest.raises(assent.UsageError):
             wallet.preview("hot", 9_000, fee="2sat/vB")
+
+
+@pytest.mark.parametrize("name", ["hot", "wallet:hot"])
+def test_the_dashboard_drafts_a_payment_to_a_wallet_by_its_name(both, name):
+    form = {"act": "draft", "wallet": "savings", "to": name, "amount": "9000 sat", "rate": "2"}
+    [payee] = Dashboard(both.datadir, print).act(form)["reply"]["payments"]
+    assert (payee["status"], payee["name"], payee.get("unverified_name")) == ("ours", "hot", None)

@@ -69,7 +69,7 @@ def test_the_one_changed_address_of_a_payroll_is_on_the_first_screen(handler, lo
     assert "Employee 199" not in at.phone.text
     looked(at.phone, "approval-payroll")
     at.phone.unfold("List them")
-    assert "Employee 199" in at.phone.text and at.phone.text.count("Paid before: paid once, on") == 199
+    assert "Employee 199" in at.phone.text and at.phone.text.count("Paid before: once, on") == 199
     at.phone.press("Back")
     at.phone.reads("Check 1 of 200 payees: New address · Other address")
     smallest_screen(at.phone, "payroll-home")

@@ -267,8 +267,8 @@ def test_a_listed_name_on_another_address_cannot_be_sent_until_the_owner_says_th
 
 
 def test_a_name_that_only_the_wallet_service_refuses_is_confirmed_in_the_same_way(page, monkeypatch):
-    def refuse(wallet, payment):
-        if not payment.new_addresses:
+    def refuse(wallet, plan):
+        if not plan.payment.new_addresses:
             raise UsageError("the listed payee Acme has another address", code="payee-name-taken")
 
     monkeypatch.setattr(instructions, "screen_names", refuse)
@@ -288,3 +288,20 @@ def test_a_typed_name_is_listed_once_its_payment_is_signed_until_it_is_forgotten
     assert typed() == [(address(5), "Plumber")]
     page("forget-payee", to=address(5))
     assert typed() == [] and page("draft", to="Plumber", amount="7400 sat")["code"] == "unknown-payee"
+
+
+def test_a_draft_has_what_the_own_client_knows_until_that_is_forgotten(page, pocket):
+    garage = address(2**150 // 7)
+    pocket("label", garage, "garage")
+    link = f"bitcoin:{STRANGER}?amount=0.000075&label=Garage"
+    [paid] = page("draft", to=link)["payments"]
+    assert paid["namesake"] == {"status": "contact", "to": garage, "name": "garage"}
+    assert page("draft", to="garage", amount="7500 sat")["payments"][0]["status"] == "contact"
+    page("forget-payee", to=garage)
+    assert "namesake" not in page("draft", to=link)["payments"][0]
+
+
+def test_no_name_is_chosen_among_two_that_look_the_same(page, pocket):
+    pocket("label", address(6), "Bolt")
+    pocket("label", address(7), "B0lt")
+    assert page("draft", to="Bolt", amount="7600 sat")["code"] == "ambiguous-payee"

@@ -136,9 +136,10 @@ def test_a_batch_is_corrected_reviewed_and_sent(company, pages):
     assert len(company("home", "payments")["payments"]) == 1
     chooses(home, company, *ROWS)
     home.sees("Send 915\u202f000 sat to 3 payees?")
-    rows = rows_of(home, "tbody tr")
-    assert [row.partition("\n")[0] for row in rows] == list(STAFF)
-    assert all(address(name) in "".join(row.split()) for name, row in zip(STAFF, rows, strict=True))
+    rows = rows_of(home, ".payees li")
+    for name in STAFF:
+        [row] = [row for row in rows if f"The file says: “{name}”" in row]
+        assert "New address" in row and address(name) in "".join(row.split())
     home.tick("Fast", "radio")
     home.idle()
     look(home, "batch-review")
@@ -155,7 +156,8 @@ def test_a_treasurer_sees_first_what_waits_and_then_payees_and_coins(company, pa
     anna.reads("3 payees")
     anna.reads("Last payments")
     assert rows_of(anna, "main h2")[0] == "Open requests"
-    assert sorted(row[:8] for row in rows_of(anna, ".requests li")) == ["3 payees", "“Hosting"]
+    assert sorted(rows_of(anna, ".requests .payee b")) == ["Check 3 of 3 payees: New address", "New address"]
+    assert "The requester says: “Hosting" in anna.text
     assert "Payments and batches are started on “home”" in anna.text
     assert "Batch" not in anna.run("document.querySelector('nav').innerText")
     look(anna, "treasurer-waiting")
@@ -177,7 +179,7 @@ def test_an_approved_batch_is_not_paid_twice(company, pages):
     anna.press("Overview")
     anna.reads("3 payees")
     anna.run(
-        "[...document.querySelectorAll('.requests li')].find((row) => /^3/.test(row.innerText)).lastChild.click()"
+        "[...document.querySelectorAll('.requests li')].find((row) => /^Check/.test(row.innerText)).lastChild.click()"
     )
     anna.at("approval")
     look(anna, "batch-approval")

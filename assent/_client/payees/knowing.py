@@ -17,11 +17,12 @@ from cluster.protocol.payees.knowledge import NO_HISTORY, Knowledge, NameTable
 from cluster.protocol.payees.our_wallets import our_wallets
 from cluster.protocol.payees.recognising import Paid, paid_in, who_is_paid
 from cluster.protocol.payees.shown import Payment, payments_shown
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.named_wallets import WALLET
 from taproot import Network, Spend, address_to_script
 
-__all__ = ["KnownNames", "knowledge_from", "payees_in", "payees_of_draft", "wallets_of"]
+__all__ = ["KnownNames", "knowledge_from", "payees_in", "payees_of_draft", "payees_of_subject", "wallets_of"]
 
 
 def wallets_of(ledger: Ledger) -> list[Wallet]:
@@ -64,6 +65,13 @@ def payees_of_draft(
     """Return whom a draft pays, by what the client knows apart from the payment with this id."""
     history = PaidPayees.of(wallet.book, payment_id)
     return payees_in(spend, payment, replace(_knowledge(wallet), history=history))
+
+
+def payees_of_subject(wallet: SyncedWallet, draft: Subject, payment_id: bytes) -> tuple[Payment, ...]:
+    """Act as `payees_of_draft` for each of `paid_in`, with the names that a request would carry."""
+    knowledge = replace(_knowledge(wallet), history=PaidPayees.of(wallet.book, payment_id))
+    outputs = paid_in(draft.spend, draft.names)
+    return tuple(payments_shown(outputs, who_is_paid(outputs, knowledge), draft.spend.network))
 
 
 def payees_in(spend: Spend, payment: Named | None, knowledge: Knowledge) -> tuple[Payment, ...]:

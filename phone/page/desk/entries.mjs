@@ -3,6 +3,7 @@ import { hideable, isHidden } from "../amounts.mjs";
 import { address, amount, card, el, facts } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { toneOf } from "../views/stages.mjs";
+import { pastPayee } from "../views/who.mjs";
 import { moment, names, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 
@@ -42,8 +43,17 @@ function sum(entry) {
   ];
 }
 
+const isToAddress = (entry) => ["pay", "sweep"].includes(entry.kind);
+
+// Only a payment to an address has a name that a link, a file or a program may have chosen.
+function payeeOf(entry, place) {
+  const { name = "", known_name: knownName, payee_status: status } = entry;
+  if (isToAddress(entry)) return pastPayee(knownName || name || place || "", status, Boolean(name) && !knownName);
+  return !isTransfer(entry) && !isCost(entry) && visible(name);
+}
+
 function line(entry, open, hasBalance) {
-  const place = entry.address && abridged(entry.address), payee = entry.name && !isTransfer(entry) && !isCost(entry) ? visible(entry.name) : ["pay", "sweep"].includes(entry.kind) && place;
+  const place = entry.address && abridged(entry.address), payee = payeeOf(entry, place);
   const more = entry.note ? visible(entry.note) : payee !== place && place;
   return el("tr", { onclick: () => open(entry) },
     el("td", { class: "what" }, el("button", { type: "button", class: "bare" },
@@ -76,7 +86,7 @@ export function entry(app, { entry: shown }) {
       facts([
         [t("desk.column.status"), statusOf(shown)],
         [t("desk.column.date"), when(shown)],
-        [t("desk.entry.name"), said(shown.name)],
+        [t("desk.entry.name"), said(isToAddress(shown) && shown.name ? payeeOf(shown) : shown.name)],
         [t("desk.entry.note"), said(shown.note)],
         [t("desk.entry.network-fee"), shown.fee_sats > 0 && hideable(shown.fee_sats)],
         [t("desk.entry.approvers"), shown.approvers.length > 0 && said(names(shown.approvers))],

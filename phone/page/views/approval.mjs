@@ -50,7 +50,7 @@ export const freezing = (app, wallet) => button(t("payment.freeze"), () => freez
 
 function requesterSays(one) {
   const { note, origin } = one.requester_says ?? {}, program = /^(app|token) /.test(origin) && origin;
-  const hasClaims = note || program || one.payments.some((paid) => paid.unverified_name) || invoicesOf(one).some((invoice) => invoice.words || invoice.issuer);
+  const hasClaims = note || program || (one.payments.length === 1 && nameClaim(one.payments[0])) || invoicesOf(one).some((invoice) => invoice.words || invoice.issuer);
   return hasClaims && [claim("approval.origin", program), claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t(invoicesOf(one).length > 0 ? "approval.unverified.invoice" : "approval.unverified", { name: asker(one.client) }))];
 }
 
@@ -126,7 +126,7 @@ export async function approval(app, { id }, isOld) {
       !leadsWithPayees && terms,
       card(payees({ ...one, payments }, requesterSays(one)), requestProof(one), facts(feeRows(one)), lockNote(one),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
-      leadsWithPayees && [cautions, el("small", {}, askedLead(one)), terms],
+      leadsWithPayees && el("div", { class: "stack" }, cautions, el("small", {}, askedLead(one)), terms),
       more(app, one, answers),
     ],
     acts: [

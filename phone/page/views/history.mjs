@@ -8,7 +8,7 @@ import { proofTitle } from "./proof-text.mjs";
 import { claim } from "./spend.mjs";
 import { stagesOf, toneOf } from "./stages.mjs";
 import { moreButton, waiting } from "./waiting.mjs";
-import { inBrief, reportedPayees } from "./who.mjs";
+import { inBrief, pastPayee, reportedPayees } from "./who.mjs";
 
 const ICONS = { in: "in", out: "out", moved: "check", open: "clock", stopped: "cross" };
 const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee", moving: "history.fee" };
@@ -17,7 +17,12 @@ const SIGNS = { in: "+", out: "−" };
 // A batch is named by its number of payees, since its first payee gets only a part of the sum.
 const titleOf = (count, name, note) => (count > 1 ? [t("spend.batch", { count }), note].filter(Boolean).join(" · ") : name || note);
 
-const titleOfPayment = ({ outputs, note }) => titleOf(outputs.length, outputs[0]?.name, note);
+function titleOfEntry({ payee, payee_status: status, is_payee_claimed: isClaimed, payees, note }, payment) {
+  if (status || isClaimed) return titleOf(payees, pastPayee(payee, status, isClaimed), note);
+  if (!payment) return titleOf(payees, "", note);
+  const name = payment.outputs[0]?.name;
+  return titleOf(payment.outputs.length, name && pastPayee(name, null, true), payment.note);
+}
 
 // What waits is headed by what this device knows, and never by the requester's words.
 function brief(payments, note) {
@@ -43,7 +48,7 @@ async function ofPayment(app, payment, asked) {
 // A cancellation is listed as the payment that it cancels.
 function ofEntry(one, held, alarms) {
   const payment = held.earlier.find(({ id }) => id === one.payment), isCancellation = payment && ["cancelling", "cancelled"].includes(one.stage);
-  const title = one.channel_kind ? [t(`desk.kind.${one.channel_kind}`), one.label].filter(Boolean).join(": ") : one.label || (payment ? titleOfPayment(payment) : titleOf(one.payees, "", one.note));
+  const title = one.channel_kind ? [t(`desk.kind.${one.channel_kind}`), one.label].filter(Boolean).join(": ") : one.label || titleOfEntry(one, payment);
   return {
     stage: one.stage, sats: isCancellation ? payment.sent_sats : Math.abs(one.sats), title, atMs: one.time * 1000, args: { id: one.payment, txid: one.txid },
     isOverruled: alarms.some((alarm) => alarm.txid === one.txid),

@@ -50,9 +50,10 @@ async function pasted() {
 
 const abridged = (to) => `${to.slice(0, 8)}…${to.slice(-8)}`;
 
-// Only a payee that was paid from this device can be forgotten here.
-export function forgetButton(app, wallet, { to, name, last_ms: paidMs }, done) {
-  if (!paidMs) return false;
+// Only what this device itself has stored can be forgotten here.
+export function forgetButton(app, wallet, { to, name, last_ms: paidMs, named_by: namer, rules }, done) {
+  const isOwnLabel = namer === "first-device" && app.state.has_client && rules !== "listed";
+  if (!paidMs && !isOwnLabel) return false;
   const made = button(t("send.forget"), async () => { await app.phone.act("forget-payee", { wallet, to }); await done(made); }, "quiet small");
   made.ariaLabel = t("send.forget.whom", { name: visible(name) || to });
   return made;

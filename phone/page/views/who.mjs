@@ -3,7 +3,7 @@
 import { money } from "../amounts.mjs";
 import { address, addressBeside, el, folded, icon } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
-import { day, grouped, quoted } from "../words.mjs";
+import { day, grouped, quoted, visible } from "../words.mjs";
 
 const MAX_UNSUMMED = 3;
 
@@ -28,7 +28,7 @@ function statusLine(paid) {
   if (paid.is_rescue) return known("good", el("b", {}, t("rescue.own")));
   if (other) return warning(tone, statusWords(paid), rich(`who.resembles.${other.status}${other.name && ".named"}`, { name: named(other.name) }));
   if (status === "removed" || status === "unconfirmed") return warning(tone, statusWords(paid), t(`who.${status}.why`));
-  return status && known(tone, el("b", {}, statusWords(paid)), before && [": ", before]);
+  return status && known(tone, el("b", {}, statusWords(paid)), before && [": ", status === "paid" ? before : t("who.also-paid", { times: before })]);
 }
 
 // `source` is who gave the name: the requester, a link, a file, or the owner in this very form.
@@ -61,6 +61,13 @@ export function payeeLines(paid, { source, claims, sum = money }) {
 
 // The payees of a payment as the first device reports it.
 export const reportedPayees = ({ outputs }) => outputs.map(({ address: to, sats, name }) => ({ to: to ?? "", amount_sats: sats, unverified_name: name }));
+
+// A payee in the history: its name or address, with what the first device knows of it today.
+export function pastPayee(text, status, isClaimed) {
+  if (status === "ours" && !isClaimed) return t("who.ours.named", { name: quoted(text) });
+  const name = isClaimed ? t("who.past.claimed", { name: quoted(text) }) : visible(text);
+  return status === "removed" ? t("who.past.removed", { name }) : name;
+}
 
 const changedFirst = (payments) =>
   payments.filter((paid) => paid.attention).sort((one, other) => other.attention - one.attention || other.amount_sats - one.amount_sats);

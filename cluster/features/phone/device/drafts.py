@@ -31,6 +31,7 @@ from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
+from policy.profile.named_wallets import WALLET
 from taproot import CHANGE, SpendOutput
 
 __all__ = ["Drafts", "Shown", "bump_unverified", "outline", "repeat_facts"]
@@ -60,7 +61,11 @@ class Shown:
     def named(self, paid: Sequence[SpendOutput], payees: Sequence[payloads.Payee]) -> Shown:
         """Return the draft with the names that its request will give to these outputs."""
         named = ((output, payee) for output, payee in zip(paid, payees, strict=True) if payee.name)
-        names = tuple(ClaimedName(output.index, payee.name, payee.new_address) for output, payee in named)
+        names = tuple(
+            ClaimedName(output.index, payee.name, payee.new_address)
+            for output, payee in named
+            if not payee.name.startswith(WALLET)
+        )
         return replace(self, subject=self.subject and replace(self.subject, names=names))
 
 
@@ -229,6 +234,9 @@ class Drafts(ABC):
             payee = shown.to, shown.name, at_ms
             await self._own(shown.wallet).add(shown.subject.spend.txid, payee, is_sweep=shown.is_sweep)
 
+    def _payees_in(self, shown: Shown, subject: Subject, weighed: DraftWeighed | None) -> Sequence[Payment]:
+        return weighed.payees if weighed else payees_of_draft(None, subject, self._contacts(shown.wallet))
+
     def _own(self, wallet: Wallet) -> OwnPayments:
         return OwnPayments(self.journal, wallet.wallet_id)
 
@@ -279,11 +287,7 @@ class Drafts(ABC):
         """
         facts, refusals = outline(shown), () if weighed is None else weighed.refusals
         if shown.subject is not None:
-            known = (
-                weighed.payees
-                if weighed
-                else payees_of_draft(None, shown.subject, self._contacts(shown.wallet))
-            )
+            known = self._payees_in(shown, shown.subject, weighed)
             facts |= spend_facts(shown.subject, paid, known, refusals)
             facts |= {
                 "coins": len(shown.subject.spend.inputs),

@@ -7,7 +7,8 @@ export default {
   "who.contact": "Your contact",
   "who.contact.named": "Your contact {name}",
   "who.paid": "Paid before",
-  "who.times": { one: "paid once, on {day}", other: "paid {number} times, last on {day}" },
+  "who.times": { one: "once, on {day}", other: "{number} times, last on {day}" },
+  "who.also-paid": "paid {times}",
   "who.new": "New address",
   "who.new.payee": "New payee",
   "who.new.why": "It is not listed, and no approved payment to it is known.",
@@ -37,6 +38,8 @@ export default {
   "who.claim.link": "The link says: {text} (unverified)",
   "who.claim.file": "The file says: {text} (unverified)",
   "who.claim.owner": "Name entered: {text}",
+  "who.past.claimed": "Unverified: {name}",
+  "who.past.removed": "Removed payee: {name}",
   "who.line": "Line {line}",
 
   "review.moved": {
