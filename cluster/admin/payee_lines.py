@@ -22,7 +22,6 @@ _WARNING = re.compile(r" *(NEW|NOT CONFIRMED|LOOK-ALIKE|REMOVED|OTHER ADDRESS|UN
 
 _SUMMED = {
     PayeeStatus.LISTED: "listed",
-    PayeeStatus.OURS: "of our own wallets",
     PayeeStatus.CONTACT: "among your contacts",
     PayeeStatus.PAID: "paid before",
     None: "for data",
@@ -107,6 +106,8 @@ def _status_line(payment: Payment, source: str) -> str:
             return "REMOVED: this payee was disallowed, and is not listed again"
         case PayeeStatus.LOOK_ALIKE if (other := payment.resembles) is not None:
             return f"LOOK-ALIKE: a new address that resembles {_whose(other)}, {other.to}"
+        case PayeeStatus.LOOK_ALIKE:
+            return "LOOK-ALIKE: a node says that it resembles a known address, which no second node confirms"
         case PayeeStatus.UNCONFIRMED:
             return "NOT CONFIRMED: fewer than two nodes have said who this is, so treat it as new"
         case _ if source == PAYER:
@@ -125,6 +126,8 @@ def _namesake_words(other: KnownPayee) -> str:
             return f"your contact {_quoted(other.name)} has {other.to}"
         case PayeeStatus.PAID:
             return f"the last payment to {_quoted(other.name)} went to {other.to}"
+        case PayeeStatus.REPLACED:
+            return f"a payment to {_quoted(other.name)} that was replaced or stopped had {other.to}"
         case _:
             return "a node knows that name by another address, which no second node confirms"
 
@@ -133,6 +136,8 @@ def _whose(other: KnownPayee) -> str:
     name = f" {_quoted(other.name)}" if other.name else ""
     if other.status is PayeeStatus.PAID:
         return f"one that was paid before{name and f' as{name}'}"
+    if other.status is PayeeStatus.REPLACED:
+        return "that of a payment that was replaced or stopped"
     return f"that of {'your contact' if other.status is PayeeStatus.CONTACT else 'the listed payee'}{name}"
 
 

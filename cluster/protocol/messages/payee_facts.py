@@ -11,12 +11,13 @@ from cluster.protocol.messages.types import Count
 
 MAX_CLAIM_CHARS = 255
 MAX_OUTPUTS_NAMED = 3_200
+MAX_PAYEE_BYTES = 520
 
 NAME_LISTED = "payee-name-listed"
 """The code with which a node refuses a listed payee's name on another address."""
 
 _Text = Annotated[str, Meta(max_length=MAX_CLAIM_CHARS)]
-_Payee = Annotated[bytes, Meta(max_length=520)]
+_Payee = Annotated[bytes, Meta(max_length=MAX_PAYEE_BYTES)]
 
 
 class ClaimedName(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -41,6 +42,7 @@ class PayeeStatus(StrEnum):
     LOOK_ALIKE = "look-alike"
     NEW = "new"
     UNCONFIRMED = "unconfirmed"  # an approver's device lacks the verdicts of two nodes
+    REPLACED = "replaced"  # only of an `OtherPayee`: its approved payment was then replaced or stopped
 
 
 class OtherPayee(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -9,7 +9,7 @@ from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recog
 
 __all__ = ["agreed_by_two"]
 
-_NAMED = (PayeeStatus.OURS, PayeeStatus.REMOVED, PayeeStatus.LISTED)
+_NAMED = (PayeeStatus.OURS, PayeeStatus.LISTED)
 _SOME_PAYEE = OtherPayee(PayeeStatus.UNCONFIRMED, b"", "")
 
 
@@ -24,14 +24,10 @@ def _agreed(said: list[Recognition]) -> Recognition:
     if len(said) < 2:
         return Recognition(PayeeStatus.UNCONFIRMED)
     times = sorted(node.times for node in said)[-2]
-    resembles = _twice(node.resembles for node in said)
-    unnamed = PayeeStatus.PAID if times else PayeeStatus.LOOK_ALIKE if resembles else PayeeStatus.NEW
-    status = next((it for it in _NAMED if sum(node.status is it for node in said) >= 2), unnamed)
+    status = _status(said, was_paid=times > 0)
     usual = sum(node.times > 0 and not node.is_unusual for node in said)
-    unusual = sum(node.is_unusual for node in said)
-    is_unusual = times > 0 and (unusual >= 2 or usual < 2)
-    namesake = _twice(node.namesake for node in said)
-    is_name_free = sum(node.namesake is None for node in said) >= max(2, len(said) - 1)
+    is_unusual = _warns(node.is_unusual for node in said) or (times > 0 and usual < 2)
+    has_namesake = _warns(node.namesake is not None for node in said)
     return Recognition(
         status,
         times,
@@ -39,9 +35,27 @@ def _agreed(said: list[Recognition]) -> Recognition:
         (status in _NAMED and _twice(node.name for node in said if node.status is status)) or "",
         is_unusual,
         (is_unusual and _twice(node.last_sats for node in said)) or 0,
-        namesake or (None if is_name_free else _SOME_PAYEE),
-        resembles if status is PayeeStatus.LOOK_ALIKE else None,
+        (_twice(node.namesake for node in said) or _SOME_PAYEE) if has_namesake else None,
+        _twice(node.resembles for node in said) if status is PayeeStatus.LOOK_ALIKE else None,
     )
+
+
+def _status(said: list[Recognition], *, was_paid: bool) -> PayeeStatus:
+    if _warns(node.status is PayeeStatus.REMOVED for node in said):
+        return PayeeStatus.REMOVED
+    for status in _NAMED:
+        if sum(node.status is status for node in said) >= 2:
+            return status
+    if was_paid:
+        return PayeeStatus.PAID
+    is_look_alike = _warns(node.status is PayeeStatus.LOOK_ALIKE for node in said)
+    return PayeeStatus.LOOK_ALIKE if is_look_alike else PayeeStatus.NEW
+
+
+def _warns(has_warning: Iterable[bool]) -> bool:
+    """Return True if two nodes give a warning, or fewer than two do not."""
+    counts = Counter(has_warning)
+    return counts[True] >= 2 or counts[False] < 2
 
 
 def _twice[T: Hashable](values: Iterable[T | None]) -> T | None:

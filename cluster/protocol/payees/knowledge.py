@@ -11,7 +11,16 @@ from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, payee_text
 
-__all__ = ["NOBODY", "NO_HISTORY", "Directory", "EarlierPayment", "History", "Knowledge", "NameTable"]
+__all__ = [
+    "NOBODY",
+    "NO_HISTORY",
+    "Directory",
+    "EarlierPayment",
+    "History",
+    "Knowledge",
+    "Lookup",
+    "NameTable",
+]
 
 
 class Lookup(Protocol):
@@ -99,6 +108,8 @@ class Knowledge:
         removed: the payees that were removed, and not listed again.
         listed: the payees of the policies.
         contacts: the addresses that the owner has named on this device.
+        replaced: the approved payments that were then replaced or stopped. A thief can cause that too, to erase
+            the history, so they make nobody known and still raise warnings.
     """
 
     network: Network
@@ -107,3 +118,4 @@ class Knowledge:
     listed: Directory
     contacts: Directory
     history: History
+    replaced: Lookup = NOBODY

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.messages.payee_facts import (
     MAX_CLAIM_CHARS,
+    MAX_PAYEE_BYTES,
     ClaimedName,
     OtherPayee,
     PayeeStatus,
@@ -25,6 +26,9 @@ __all__ = ["Paid", "listed_namesake", "paid_in", "who_is_paid"]
 
 RECENT_PAYMENTS = 3
 """How many of the last payments to a payee its amount is compared with."""
+
+_MAX_OTHER_NAME_CHARS = 60
+"""A longer name would let a batch's first rows fill a verdict, and push out the warnings about the others."""
 
 _MAX_BEARERS = 8_192
 """A listed descriptor gives its name to each of its addresses."""
@@ -81,11 +85,11 @@ def _recognise(paid: Paid, total_sats: int, knowledge: Knowledge) -> Recognition
 
 
 def _status(payee: bytes, knowledge: Knowledge, *, was_paid: bool) -> tuple[PayeeStatus, str]:
+    if payee in knowledge.removed:
+        return PayeeStatus.REMOVED, ""
     for wallet in knowledge.wallets:
         if wallet.public.find_own(payee):
             return PayeeStatus.OURS, wallet.charter.name
-    if payee in knowledge.removed:
-        return PayeeStatus.REMOVED, ""
     if (name := knowledge.listed.name_of(payee)) is not None:
         return PayeeStatus.LISTED, name
     if name := knowledge.contacts.name_of(payee):
@@ -112,7 +116,8 @@ def _namesake(paid: Paid, known: Recognition, knowledge: Knowledge) -> OtherPaye
         return _other_than(paid.payee, wallets, PayeeStatus.OURS)
     if bearers := _bearers(paid, knowledge.contacts):
         return _other_than(paid.payee, bearers, PayeeStatus.CONTACT)
-    return _other_than(paid.payee, list(knowledge.history.named(looks)), PayeeStatus.PAID)
+    last_paid = _other_than(paid.payee, list(knowledge.history.named(looks)), PayeeStatus.PAID)
+    return last_paid or _other_than(paid.payee, list(knowledge.replaced.named(looks)), PayeeStatus.REPLACED)
 
 
 def _bearers(paid: Paid, directory: Directory) -> list[tuple[bytes, str]]:
@@ -126,8 +131,11 @@ def _other_than(payee: bytes, bearers: Sequence[tuple[bytes, str]], status: Paye
     """Return the first of those who have a name, unless the payee is among them. Two people can have one name."""
     if not bearers or any(bearer == payee for bearer, _ in bearers):
         return None
-    bearer, name = bearers[0]
-    return OtherPayee(status, bearer, name[:MAX_CLAIM_CHARS])
+    return _other(status, *bearers[0])
+
+
+def _other(status: PayeeStatus, payee: bytes, name: str) -> OtherPayee:
+    return OtherPayee(status, payee if len(payee) <= MAX_PAYEE_BYTES else b"", name[:_MAX_OTHER_NAME_CHARS])
 
 
 def _resembled(payee: bytes, knowledge: Knowledge) -> Iterator[OtherPayee]:
@@ -136,8 +144,9 @@ def _resembled(payee: bytes, knowledge: Knowledge) -> Iterator[OtherPayee]:
         PayeeStatus.LISTED: knowledge.listed,
         PayeeStatus.CONTACT: knowledge.contacts,
         PayeeStatus.PAID: knowledge.history,
+        PayeeStatus.REPLACED: knowledge.replaced,
     }
     for status, source in sources.items() if looks else ():
         for other, name in source.alike(looks):
             if other != payee:
-                yield OtherPayee(status, other, name[:MAX_CLAIM_CHARS])
+                yield _other(status, other, name)

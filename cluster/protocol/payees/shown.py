@@ -24,11 +24,13 @@ class Attention(IntEnum):
     """Why a payee is shown before the others of its batch. The highest comes first."""
 
     NONE = 0
-    AMOUNT = 1
-    NEW = 2
-    NAME = 3
-    LOOK_ALIKE = 4
-    REMOVED = 5
+    UNCOMPARED = 1  # known, but any amount could hide among the summed-up rows
+    AMOUNT = 2
+    NEW = 3
+    NAME = 4
+    UNCONFIRMED = 5  # it may have lost any of the warnings
+    LOOK_ALIKE = 6
+    REMOVED = 7
 
 
 class KnownPayee(Struct, frozen=True):
@@ -90,7 +92,7 @@ def payments_shown(outputs: Sequence[Paid], known: Sequence[Recognition], networ
             namesake=_known_payee(facts.namesake, network),
             said_to_have_moved=paid.has_moved and facts.namesake is not None,
             resembles=_known_payee(facts.resembles, network),
-            attention=int(_attention(facts)),
+            attention=int(_attention(facts, is_batch=len(outputs) > MAX_UNSUMMED)),
         )
         for paid, facts in zip(outputs, known, strict=True)
     ]
@@ -113,13 +115,18 @@ def _known_payee(other: OtherPayee | None, network: Network) -> KnownPayee | Non
     return KnownPayee(other.status, payee_or_script(other.payee, network) if other.payee else "", other.name)
 
 
-def _attention(facts: Recognition) -> Attention:
+def _attention(facts: Recognition, *, is_batch: bool) -> Attention:
     if facts.status is PayeeStatus.REMOVED:
         return Attention.REMOVED
     if facts.status is PayeeStatus.LOOK_ALIKE:
         return Attention.LOOK_ALIKE
+    if facts.status is PayeeStatus.UNCONFIRMED:
+        return Attention.UNCONFIRMED
     if facts.namesake is not None:
         return Attention.NAME
-    if facts.status in (PayeeStatus.NEW, PayeeStatus.UNCONFIRMED):
+    if facts.status is PayeeStatus.NEW:
         return Attention.NEW
-    return Attention.AMOUNT if facts.is_unusual else Attention.NONE
+    if facts.is_unusual:
+        return Attention.AMOUNT
+    is_uncompared = facts.status is PayeeStatus.OURS or not facts.times
+    return Attention.UNCOMPARED if is_batch and is_uncompared else Attention.NONE

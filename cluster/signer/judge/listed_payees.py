@@ -12,6 +12,7 @@ from cluster.protocol.payees.knowledge import NameTable
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.profiles import Profiles
 from cluster.signer.judge.suspensions import Suspensions
+from policy.profile.named_wallets import wallet_of
 from policy.profile.profile import Profile
 from policy.profile.values import INVOICES, MEMO, Destinations
 from taproot import Network, payee_text
@@ -21,7 +22,7 @@ class ListedPayees:
     """A wallet's `Directory` at one node.
 
     A payee is listed if the wallet's policy pays it. A policy that takes no payees, as on a spare, goes by two other
-    nodes. The names in other wallets' policies only warn, since those may be easier to change.
+    nodes. Other wallets' policies may be easier to change, so they only reserve their names, and list nobody.
     """
 
     def __init__(
@@ -46,8 +47,8 @@ class ListedPayees:
                 is_here = payee.concerns(wallet_id) and (script in names or not takes_payees)
                 table = names if is_here else elsewhere
                 table[script] = table.get(script) or payee.name
-        self._own = NameTable({it: name for it, name in names.items() if not self._is_blocked(it)}, network)
-        self._elsewhere = NameTable(elsewhere, network)
+        self._own = _table({it: name for it, name in names.items() if not self._is_blocked(it)}, network)
+        self._elsewhere = _table(elsewhere, network)
 
     def name_of(self, payee: bytes) -> str | None:
         """Return a payee's name, "" if it has none, or None if it is not listed."""
@@ -66,6 +67,11 @@ class ListedPayees:
 
     def _is_blocked(self, payee: bytes) -> bool:
         return any(payee in payees.scripts for payees in self._blocked)
+
+
+def _table(names: dict[bytes, str], network: Network) -> NameTable:
+    """Leave out each `wallet:NAME`, which is no address, and is recognised as one of our wallets."""
+    return NameTable({payee: name for payee, name in names.items() if wallet_of(payee) is None}, network)
 
 
 def blocked_lists(profile: Profile) -> Iterator[Destinations]:

@@ -18,6 +18,10 @@ from taproot import Network, WalletPath, address_to_script
 
 ACME, BEN, THIEF = someone("acme"), someone("ben"), someone("thief")
 DEVICES = ("node0", "node2", "cara")
+STAFF = [(someone(n), 20_000_000, f"staff {n}") for n in range(4)]
+ANYONE = (
+    COMPANY[: COMPANY.index("\ntests:")].replace("pays_only: [suppliers, own]", "pays_only: anyone") + "\n"
+)
 
 
 @pytest.fixture
@@ -32,6 +36,16 @@ def solo():
     world = PolicedWorld(SOLO)
     world.wallet = world.make_wallet()
     return world
+
+
+def set_own_policy(world, text, wallet):
+    for node in world.node_names:
+        world.propose_policy(node, text, wallet.wallet_id)
+        [pending] = world.node(node).policies.own.pending.values()
+        world.settle()
+        for name in ("ann", "ben"):
+            world.answer_change(name, pending.terms.id, True)
+    world.wait(3 * DAY_MS)
 
 
 def judgement(world, view, node="node0"):
@@ -161,7 +175,7 @@ def test_a_cancelled_payment_is_no_longer_counted(company):
     own = company.wallet.public.address(WalletPath(1, 1))
     assert is_signed(company, ask(company, (own, LARGE_SATS, ""), coin="a", fee_sats=5_000))
     assert {shown(company, who, THIEF).status for who in DEVICES} == {"new"}
-    assert shown(company, "cara", BEN, "Ben").namesake is None
+    assert shown(company, "cara", BEN, "Ben").namesake.status == "replaced"
 
 
 def test_a_fee_bump_counts_once_and_is_no_precedent_for_itself(company):
@@ -202,14 +216,7 @@ def test_an_air_gapped_signer_counts_what_its_owner_approved():
 
 def test_a_removed_payee_loses_its_name_and_no_wallet_pays_it_unasked(company):
     hot = company.make_wallet(1, "hot")
-    anyone = COMPANY[: COMPANY.index("\ntests:")].replace("pays_only: [suppliers, own]", "pays_only: anyone")
-    for node in company.node_names:
-        company.propose_policy(node, anyone + "\n", hot.wallet_id)
-        [pending] = company.node(node).policies.own.pending.values()
-        company.settle()
-        for name in ("ann", "ben"):
-            company.answer_change(name, pending.terms.id, True)
-    company.wait(3 * DAY_MS)
+    set_own_policy(company, ANYONE, hot)
     assert is_signed(company, ask(company, (THIEF, 50_000, ""), wallet=hot))
     company.disallow("cara", ACME)
     for node in company.node_names:
@@ -264,3 +271,67 @@ def test_a_payment_through_channels_counts_once_approved_and_no_longer_if_it_fai
     assert times_paid() == 1
     world.commit(End(approved.payment))
     assert times_paid() == 0
+
+
+def test_a_thief_who_erases_the_last_payroll_erases_no_warning(company):
+    former = someone("former")
+    pay(company, (former, *STAFF[0][1:]))
+    pay(company, *STAFF, coin="last month")
+    own = company.wallet.public.address(WalletPath(1, 1))
+    assert is_signed(company, ask(company, (own, LARGE_SATS, ""), coin="last month", fee_sats=20_000))
+    forged = look_alike(STAFF[2][0])
+    view = ask(company, (former, *STAFF[0][1:]), (THIEF, *STAFF[1][1:]), (forged, 50_000, ""), STAFF[3])
+    payees = seen(company, "cara", view)
+    assert [payees[to].namesake.to for to in (former, THIEF)] == [STAFF[0][0], STAFF[1][0]]
+    assert (payees[forged].resembles.status, payees[forged].resembles.to) == ("replaced", STAFF[2][0])
+    assert payees[THIEF].attention > payees[STAFF[3][0]].attention
+
+
+def test_a_replacement_that_swaps_an_address_shows_the_replaced_one(company):
+    pay(company, *STAFF, coin="a")
+    view = ask(company, (THIEF, *STAFF[0][1:]), *STAFF[1:], coin="a", fee_sats=9_000)
+    assert seen(company, "cara", view)[THIEF].namesake.to == STAFF[0][0]
+
+
+@pytest.mark.parametrize("is_signed_first", [True, False])
+def test_a_name_that_no_approver_saw_is_not_kept(company, is_signed_first):
+    pay(company, (BEN, LARGE_SATS, "Ben"))
+    first = ask(company, (THIEF, LARGE_SATS, "Mallory"), coin="a")
+    if is_signed_first:
+        approve(company, first)
+    renamed = ask(company, (THIEF, LARGE_SATS, "Ben"), coin="a")
+    if not is_signed_first:
+        for name in ("ann", "ben"):
+            company.says(name, first.subject.request_id, True)
+    assert is_signed(company, renamed)
+    assert shown(company, "cara", THIEF, "Ben").namesake.to == BEN
+    assert shown(company, "cara", BEN, "Mallory").namesake.to == THIEF
+
+
+def test_no_amount_hides_in_a_batch_s_summary_without_one_to_compare(company):
+    hot = company.make_wallet(1, "hot").public.address(WalletPath(1, 7))
+    pay(company, *STAFF, (hot, 50_000, ""))
+    payees = seen(company, "cara", ask(company, *STAFF, (hot, 10**9, ""), (ACME, 10**9, "")))
+    assert {to for to, payee in payees.items() if payee.attention} == {hot, ACME}
+
+
+def test_long_names_in_the_first_rows_push_no_warning_out_of_a_verdict(company):
+    pay(company, (BEN, LARGE_SATS, "x" * 250), *STAFF)
+    padding = [(someone(f"padding {n}"), 1_000, "x" * 250) for n in range(240)]
+    payees = seen(company, "cara", ask(company, *padding, (THIEF, *STAFF[0][1:])))
+    assert "unconfirmed" not in {payee.status for payee in payees.values()}
+
+
+def test_listing_a_removed_payee_for_one_wallet_does_not_list_it_for_another():
+    world = SupplierWorld(ANYONE)
+    hot = world.make_wallet(1, "hot")
+    world.disallow("cara", ACME)
+    set_own_policy(world, ANYONE.replace("    - own\n", f"    - {ACME}\n    - own\n", 1), hot)
+    assert is_signed(world, ask(world, (ACME, 50_000, ""), wallet=hot))
+    assert not is_signed(world, ask(world, (ACME, 50_000, "")))
+
+
+def test_one_node_without_the_right_to_remove_stops_no_payment(company):
+    company.disallow("node2", ACME)
+    assert company.listing(ACME) == {"node0", "node1"}
+    assert is_signed(company, ask(company, (ACME, 50_000, "")))

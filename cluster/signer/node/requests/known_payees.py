@@ -16,7 +16,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.listed_payees import ListedPayees
-from cluster.signer.node.requests.paid_payees import PaidPayees
+from cluster.signer.node.requests.paid_payees import PaidPayees, ReplacedPayments
 from taproot import is_lightning_payee
 
 
@@ -37,13 +37,15 @@ class KnownPayees:
 
     def knowledge(self, subject: Subject) -> Knowledge:
         """Return what this node knows before a request. Nothing in the request adds to it."""
+        history = self._paid.history(subject)
         return Knowledge(
             network=subject.spend.network,
             wallets=our_wallets(self._wallets.values(), self._roster, self._judge.suspensions.keys),
             removed=self._judge.removed_payees(subject),
             listed=self.listed(subject.wallet),
             contacts=NOBODY,
-            history=self._paid.history(subject),
+            history=history,
+            replaced=ReplacedPayments(history),
         )
 
     def recognise(self, subject: Subject) -> list[Recognition]:

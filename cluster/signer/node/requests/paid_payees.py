@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.payees.knowledge import EarlierPayment
 from cluster.protocol.payees.recognising import paid_in
 from cluster.protocol.payees.shown import payee_or_script
@@ -24,6 +25,8 @@ from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.precedents import coins_in
 from cluster.protocol.requests.subject import Subject
+
+type _Bearers = list[tuple[bytes, str]]
 
 
 class PaidPayees:
@@ -47,16 +50,18 @@ class PaidPayees:
         rivals = self._spending(coins_in(subject.spend))
         return PaidHistory(self, [self.records_of(rival.spend_id) for rival in rivals])
 
-    def note_signed(self, subject: Subject, turn: Turn, *, is_approved: bool) -> None:
+    def note_signed(self, subject: Subject, turn: Turn, *, approved_as: Sequence[ClaimedName] | None) -> None:
         """Count a signed spend if a person has approved it, and no longer those that it replaces.
 
-        A fee bump that asked nobody takes over the payees of the approved payment.
+        `approved_as` has the names that the approvers saw, or is None if there were no approvers. A fee bump that
+        asked nobody takes over the payees of the approved payment.
         """
+        is_approved = approved_as is not None
         coins = coins_in(subject.spend)
         rivals = [self.records_of(rival.spend_id) for rival in self._spending(coins)]
         if not rivals and not is_approved:
             return
-        rows = _rows_of(subject)
+        rows = _rows_of(subject, approved_as or ())
         earlier = {(row.payee, row.name): row for row in _rows_in(chain(*rivals))}
         if not is_approved:
             payees = {row.payee for row in rows.values()}
@@ -118,7 +123,8 @@ class PaidHistory:
         self._decoded: dict[bytes, PayeesPaid] = {}
         self._left_out = {records[0].spend_id for records in rivals}
         self._uncounted = Counter(payee for it in rivals for payee in {row.payee for row in _rows_in(it)})
-        self._named: dict[str, list[tuple[bytes, str]]] = {}
+        self._named: dict[str, tuple[_Bearers, _Bearers]] = {}
+        self._unknown_looks: set[str] = set()
 
     def times(self, payee: bytes) -> int:
         """Return how often a payee has been paid, with the rivals."""
@@ -135,27 +141,67 @@ class PaidHistory:
                 yield EarlierPayment(entry.at_ms // 1000, row.sats, times)
             skipped.add(entry.spend_id)
 
-    def named(self, looks: str) -> list[tuple[bytes, str]]:
-        """Return the payees that had a name with these looks in the last payment that had one."""
-        if looks not in self._named:
-            entries = _standing(self._find(Known.NAME, looks.encode()), self._left_out)
-            last = next(entries, None)
-            same = (
-                [] if last is None else [last, *takewhile(lambda it: it.spend_id == last.spend_id, entries)]
-            )
-            self._named[looks] = [
-                (it.payee, it.name) for it in _rows_in(same) if name_looks(it.name) == looks
-            ]
-        return self._named[looks]
+    def named(self, looks: str) -> _Bearers:
+        """Return the payees that had a name with these looks in the last payment that had one, and still counts."""
+        return self.bearers(looks)[0]
 
     def alike(self, looks: Sequence[str]) -> Iterator[tuple[bytes, str]]:
-        """Yield each payee whose address has one of these looks."""
+        """Yield each payee whose address has one of these looks, if its payment still counts."""
         for part in looks:
-            rows = _rows_in(_standing(self._find(Known.LOOKS, part.encode()), self._left_out))
-            yield from ((row.payee, row.name) for row in rows if part in address_looks(row.to))
+            yield from _with_looks(_standing(self.looking_like(part), self._left_out), part)
+
+    def bearers(self, looks: str) -> tuple[_Bearers, _Bearers]:
+        """Return `named`, and the same for the very last payment with that name if that no longer counts."""
+        if looks not in self._named:
+            entries = self._find(Known.NAME, looks.encode())
+            newest = next(entries, None)
+            is_replaced = newest is not None and (newest.is_undone or newest.spend_id in self._left_out)
+            standing = _first_payment(
+                _standing(chain([newest] if newest else [], entries), self._left_out), looks
+            )
+            replaced = _first_payment(self._find(Known.NAME, looks.encode()), looks) if is_replaced else []
+            self._named[looks] = standing, replaced
+        return self._named[looks]
+
+    def looking_like(self, part: str) -> Iterator[PayeesPaid]:
+        """Yield the records in which an address has one of the `address_looks`, newest first."""
+        if part not in self._unknown_looks:
+            entries = self._find(Known.LOOKS, part.encode())
+            if (newest := next(entries, None)) is None:
+                self._unknown_looks.add(part)
+            else:
+                yield from chain([newest], entries)
 
     def _find(self, kind: Known, key: bytes) -> Iterator[PayeesPaid]:
         return self._paid.find(known_mark(kind, key), self._decoded)
+
+
+class ReplacedPayments:
+    """The `Lookup` of the payments that a `PaidHistory` no longer counts. Ask it only after the history."""
+
+    def __init__(self, history: PaidHistory) -> None:
+        self._history = history
+
+    def named(self, looks: str) -> _Bearers:
+        """Return the payees that had a name with these looks in the last payment, if that was replaced."""
+        return self._history.bearers(looks)[1]
+
+    def alike(self, looks: Sequence[str]) -> Iterator[tuple[bytes, str]]:
+        """Yield each payee of any approved payment whose address has one of these looks."""
+        for part in looks:
+            yield from _with_looks(self._history.looking_like(part), part)
+
+
+def _first_payment(entries: Iterator[PayeesPaid], looks: str) -> _Bearers:
+    """Return the payees whose name has these looks in the first payment among the records."""
+    if (first := next(entries, None)) is None:
+        return []
+    same = chain([first], takewhile(lambda entry: entry.spend_id == first.spend_id, entries))
+    return [(row.payee, row.name) for row in _rows_in(same) if name_looks(row.name) == looks]
+
+
+def _with_looks(entries: Iterable[PayeesPaid], part: str) -> Iterator[tuple[bytes, str]]:
+    return ((row.payee, row.name) for row in _rows_in(entries) if part in address_looks(row.to))
 
 
 def _decoded(record: Record) -> PayeesPaid:
@@ -177,8 +223,8 @@ def _rows_in(records: Iterable[PayeesPaid]) -> Iterator[PaidRow]:
     return (row for entry in records for row in entry.rows)
 
 
-def _rows_of(subject: Subject) -> dict[tuple[bytes, str], PaidRow]:
-    outputs, totals = paid_in(subject.spend, subject.names), Counter[bytes]()
+def _rows_of(subject: Subject, names: Iterable[ClaimedName]) -> dict[tuple[bytes, str], PaidRow]:
+    outputs, totals = paid_in(subject.spend, names), Counter[bytes]()
     for paid in outputs:
         totals[paid.payee] += paid.sats
     network = subject.spend.network

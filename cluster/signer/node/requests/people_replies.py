@@ -102,6 +102,11 @@ class PeopleReplies:
         stated = (reply for reply in self._stated.get(spend_id, {}).values() if reply.word.yes)
         return tuple(reply.letter.signed for reply in stated if reply.letter.header.request_id == request_id)
 
+    def approved_requests(self, spend_id: bytes, psbt_id: bytes) -> set[bytes]:
+        """Return the ids of the requests in which approvers have approved a PSBT of a spend."""
+        stated = self._stated.get(spend_id, {}).values()
+        return {it.letter.header.request_id for it in stated if it.word.yes and it.psbt_id == psbt_id}
+
     def of(
         self, spend_id: bytes, psbt_id: bytes, wall_ms: int, *, begun: bool, freezes: int
     ) -> tuple[PersonReply, ...]:

@@ -28,6 +28,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
     Withdraw,
 )
+from cluster.protocol.messages.payee_facts import ClaimedName
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.held import SessionRecord
 from cluster.protocol.records.journal import (
@@ -100,6 +101,7 @@ class StoredOwnerReply:
     psbt_id: bytes
     rejection: StoredOwnerReply | None
     text_id: bytes = b""
+    request_id: bytes = b""
 
     @property
     def active_rejection(self) -> StoredOwnerReply | None:
@@ -238,9 +240,17 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def note_paid(self, ticket: Ticket, turn: Turn) -> None:
         """Store whom a complete payment has paid, if a person has approved it and nobody has refused it."""
-        self.paid_payees.note_signed(
-            ticket.subject, turn, is_approved=self._is_approved(ticket, turn.now.wall_ms)
-        )
+        names = self._names_seen(ticket) if self._is_approved(ticket, turn.now.wall_ms) else None
+        self.paid_payees.note_signed(ticket.subject, turn, approved_as=names)
+
+    def _names_seen(self, ticket: Ticket) -> list[ClaimedName]:
+        """Return the names that all approvers saw. An approval also serves a request that renames the payees."""
+        spend_id = ticket.subject.spend_id
+        seen = self.people.approved_requests(spend_id, ticket.psbt_id)
+        if (reply := self.answers.get(spend_id)) and reply.word.yes and reply.psbt_id == ticket.psbt_id:
+            seen.add(reply.request_id)
+        names = [set(self.whole[key].subject.names) for key in seen if key in self.whole]
+        return list(set.intersection(*names)) if names else []
 
     def _is_approved(self, ticket: Ticket, wall_ms: int) -> bool:
         """An unlocked terminal may be the thief's, and so may an approver whom the policy did not ask for."""
@@ -498,7 +508,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 i: replace(it, until_ms=0) for i, it in self.answers.items() if it.text_id == text_id
             }
         self.answers[entry.spend_id] = StoredOwnerReply(
-            reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection, text_id
+            reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection, text_id, ticket.request_id
         )
         self._replied_spends[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes

@@ -249,7 +249,7 @@ class Orders:
             asked=ticket.judgement.asked,
         )
         self._note_signed(subject, turn)
-        self._tickets.paid_payees.note_signed(subject, turn, is_approved=False)  # until it is complete
+        self._tickets.paid_payees.note_signed(subject, turn, approved_as=None)  # until it is complete
         store_chain_facts(ticket, turn)
         turn.store(record, subject.wallet.wallet_id)
         return record

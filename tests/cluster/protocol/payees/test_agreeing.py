@@ -17,7 +17,8 @@ def agreed(*said):
 @pytest.mark.parametrize("status", PayeeStatus)
 def test_one_node_cannot_make_a_stranger_known(status):
     lie = Recognition(status, times=9, last_s=500, name="acme")
-    assert agreed(lie, NEW) == agreed(NEW, lie, NEW) == NEW
+    assert agreed(NEW, lie, NEW) == NEW
+    assert agreed(lie, NEW) in {NEW, Recognition(PayeeStatus.REMOVED), Recognition(PayeeStatus.LOOK_ALIKE)}
     assert agreed(lie) == Recognition(PayeeStatus.UNCONFIRMED)
 
 
@@ -32,6 +33,13 @@ def test_one_node_cannot_hide_a_warning():
     assert agreed(warning, PAID, warning) == warning
     of_two = agreed(warning, PAID)
     assert (of_two.is_unusual, of_two.namesake.status) == (True, PayeeStatus.UNCONFIRMED)
+
+
+def test_one_of_two_nodes_cannot_hide_a_removal_a_look_alike_or_an_amount():
+    assert agreed(Recognition(PayeeStatus.REMOVED, times=2), PAID).status is PayeeStatus.REMOVED
+    assert agreed(Recognition(PayeeStatus.LOOK_ALIKE, resembles=BEN), NEW).status is PayeeStatus.LOOK_ALIKE
+    unusual = Recognition(PayeeStatus.LISTED, times=1, is_unusual=True)
+    assert agreed(unusual, Recognition(PayeeStatus.LISTED)).is_unusual
 
 
 def test_rows_beyond_the_end_of_a_report_are_unconfirmed():

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import pytest
 from worlds.audited_worlds import audit_of, blamed
+from worlds.payees import ask, is_signed, shown
 from worlds.seeded_company import SeededCompany
 from worlds.suppliers import COMPANY, COOLDOWN_MS, HOUR_MS, SupplierWorld
 
@@ -25,8 +26,8 @@ STRANGER = script_to_address(b"\x51\x20" + b"\x09" * 32, Network.REGTEST)
 
 
 class TwoWallets(SupplierWorld):
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, policy: str = COMPANY) -> None:
+        super().__init__(policy)
         self.hot = self.make_wallet(1, "hot")
         self.named = NamedWallet(self.hot.wallet_id, "hot")
         self.wait(1_000)
@@ -182,3 +183,17 @@ def test_a_nodes_note_rebuilds_a_ready_policy_with_its_wallet():
     profile = profile_of_text(listing(NamedWallet(b"\7" * 32, "hot")))
     rebuilt = with_payees(COMPANY, noted_policy(profile).payees, "regtest")
     assert profile_of_text(rebuilt).digest == profile.digest
+
+
+def test_a_wallet_that_is_listed_with_a_name_is_paid_by_that_name(world):
+    world.add("wallet:hot", "hot")
+    assert is_signed(world, ask(world, (world.hot.public.address(WalletPath(1, 3)), 50_000, "hot")))
+
+
+def test_a_removed_wallet_is_not_paid_unasked_by_a_tier_for_anyone():
+    world = TwoWallets(COMPANY[: COMPANY.index("\ntests:")].replace("[suppliers, own]", "anyone") + "\n")
+    world.disallow("cara", "wallet:hot")
+    assert not world.refills(1, 3)
+    assert shown(world, "cara", world.hot.public.address(WalletPath(1, 3))).status == "removed"
+    world.add("wallet:hot", "")
+    assert world.refills(1, 3)

@@ -106,16 +106,19 @@ class Removals:
             for target in targets
         )
 
-    def stands(self, removal: Dossier, wallet_id: bytes, script: bytes) -> bool:
+    def stands(self, removal: Dossier, wallet_id: bytes, script: bytes, witnesses: int) -> bool:
         """Return True if a removal keeps a wallet from paying one of its scripts unasked.
 
-        One for another wallet does so too, unless this wallet lists the payee itself.
+        One for another wallet does so too, unless this wallet lists the payee itself. One by a party without the
+        right counts once `witnesses` other nodes have applied it.
         """
         if removal.wallet_id not in {NO_WALLET, wallet_id}:
-            return not self._pays(wallet_id, script) and self.stands(removal, removal.wallet_id, script)
+            return not self._pays(wallet_id, script) and self.stands(
+                removal, removal.wallet_id, script, witnesses
+            )
         if removal.state_at(self._me) in {PayeeState.REMOVED, PayeeState.CANCELLED}:
             return False
-        places = self._judge.profiles.kept if removal.wallet_id == NO_WALLET else [wallet_id]
+        places = {wallet_id, removal.wallet_id}
         if removal.state_at(self._me) == PayeeState.IN_FORCE and any(self._pays(it, script) for it in places):
             return False  # this part of it was added again
         profile = self._judge.profiles.profile_for(wallet_id)
@@ -124,7 +127,7 @@ class Removals:
         may_remove = any(
             who == self._me or may_send(rule, self._node.roster, who, yes=False) for who in parties
         )
-        return may_remove or self._me in removal.changed_at() or bool(self.witnesses(removal))
+        return may_remove or self._me in removal.changed_at() or len(self.witnesses(removal)) >= witnesses
 
     def _pays(self, wallet_id: bytes, script: bytes) -> bool:
         profile, scripts = self._judge.profiles.profile_for(wallet_id), frozenset({script})

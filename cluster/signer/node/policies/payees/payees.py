@@ -49,6 +49,7 @@ from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import is_among
 from cluster.signer.node.policies.payees.stop_queue import TURN_MS, StopQueue
 from cluster.signer.peers.ages import Age, AgeHandler
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.wording import utc_date
 
 _FORGET_EVERY_MS = 3_600_000
@@ -108,20 +109,33 @@ class PayeeHandler(PayeeRule):
         consents = (it for it in self._node.board.on(StatementKind.CONSENT, dossier.id) if it.author == node)
         return min(consents, key=lambda it: it.id, default=None)
 
-    def removals_in(self, subject: Subject) -> dict[bytes, Dossier]:
+    def removals_in(self, subject: Subject, witnesses: int = 2) -> dict[bytes, Dossier]:
         """Return each payee of a request that was removed and is not listed again, with its latest removal."""
         if not self.book.has_removals:
             return {}
+        wallets = self._node.judge.profiles.wallets
+        placeholders = {wallet_id: NamedWallet(wallet_id).placeholder for wallet_id in wallets.wallets}
+        removed_wallets = {
+            key: script for key, script in placeholders.items() if self.book.removals_of([script])
+        }
+
+        def listed_as(payee: bytes) -> list[bytes]:
+            return [
+                *(it for key, it in removed_wallets.items() if wallets.has(key, payee) is not False),
+                payee,
+            ]
+
         return {
             output.payee: removal
             for output in paid_outputs(subject.spend)
-            for removal in self.book.removals_of([output.payee])
-            if self._removals.stands(removal, subject.wallet.wallet_id, output.payee)
+            for script in listed_as(output.payee)
+            for removal in self.book.removals_of([script])
+            if self._removals.stands(removal, subject.wallet.wallet_id, script, witnesses)
         }
 
     def removed_among(self, subject: Subject) -> PayeeRemoved | None:
-        """Describe the first of `removals_in`."""
-        removals = self.removals_in(subject)
+        """Describe the first of `removals_in`. One other node's word is enough to warn."""
+        removals = self.removals_in(subject, witnesses=1)
         for output in (it for it in paid_outputs(subject.spend) if it.payee in removals):
             removal = removals[output.payee]
             at_s = min(removal.made_at_ms // 1000, MAX_TOLD_SECONDS)
