@@ -27,7 +27,7 @@ function statusLine(paid) {
   const before = count > 0 && t("who.times", { count, number: grouped(count), day: day(paid.last_paid_ms) });
   if (paid.is_rescue) return known("good", el("b", {}, t("rescue.own")));
   if (other) return warning(tone, statusWords(paid), rich(`who.resembles.${other.status}${other.name && ".named"}`, { name: named(other.name) }));
-  if (status === "removed" || status === "unconfirmed") return warning(tone, statusWords(paid), t(`who.${status}.why`));
+  if (["removed", "unconfirmed", "look-alike"].includes(status)) return warning(tone, statusWords(paid), t(`who.${status}.why`));
   return status && known(tone, el("b", {}, statusWords(paid)), before && [": ", status === "paid" ? before : t("who.also-paid", { times: before })]);
 }
 
@@ -75,7 +75,7 @@ const changedFirst = (payments) =>
 const checkLine = (changed, payments) => t("who.check", { number: grouped(changed.length), all: grouped(payments.length) });
 
 function usualLine(usual, hasChanged, sum) {
-  const counts = ["listed", "ours", "contact", "paid"].map((status) => [status, usual.filter((paid) => paid.status === status).length]);
+  const counts = ["listed", "contact", "paid"].map((status) => [status, usual.filter((paid) => paid.status === status).length]);
   const kinds = counts.filter(([, count]) => count > 0).map(([status, count]) => t(`who.summed.${status}`, { number: grouped(count) }));
   const total = usual.reduce((sats, paid) => sats + paid.amount_sats, 0);
   return t(hasChanged ? "who.usual.more" : "who.usual", { count: usual.length, number: grouped(usual.length), amount: sum(total), kinds: kinds.join(", ") });

@@ -41,10 +41,10 @@ def solo():
 def set_own_policy(world, text, wallet):
     for node in world.node_names:
         world.propose_policy(node, text, wallet.wallet_id)
-        [pending] = world.node(node).policies.own.pending.values()
         world.settle()
-        for name in ("ann", "ben"):
-            world.answer_change(name, pending.terms.id, True)
+        for pending in list(world.node(node).policies.own.pending.values()):
+            for name in ("ann", "ben"):
+                world.answer_change(name, pending.terms.id, True)
     world.wait(3 * DAY_MS)
 
 
