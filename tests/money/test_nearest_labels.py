@@ -87,6 +87,15 @@ def test_change_inherits_a_transactions_label_before_it_takes_its_payments_note(
     assert [coin["label"] for coin in coins(pocket)] == ["exchange", "rent", "", ""]
 
 
+def test_a_note_names_change_for_the_owner_and_keeps_no_coins_apart(pocket):
+    for point, note in zip(label_coins(pocket), "abab", strict=True):
+        pocket(*PAY, "--coins", point, "--note", note, "--key", f"note {point}")
+    pocket.node.confirm()
+    assert pocket("pay", MINER, "5_000sat", *FEE, "--coins", "b", "--dry-run")["labels"] == ["b"]
+    without_change = pocket("pay", MINER, "439_000sat", *FEE, "--dry-run")
+    assert sorted(without_change["labels"]) == ["a", "b"]
+
+
 def test_selection_keeps_the_labels_of_transactions_apart(pocket):
     points = label_coins(pocket)
     for point, label in zip(points, "abba", strict=True):

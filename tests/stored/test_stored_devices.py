@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import time
 
@@ -130,7 +131,21 @@ def test_the_payment_still_waits_for_both_owners(stored):
         if facts["release"] < FIRST_WITH_BOARD:  # the policy change has ended
             others = [matter for matter in waiting.get("others", ()) if matter["kind"] != "policy-change"]
             waiting = waiting | {"others": others}
+        if facts["release"] < FIRST_WITH_BOARD:
+            waiting = with_names_in_notes(waiting)
         assert differences(waiting, devices.told(name, "pending")) == []
+
+
+def with_names_in_notes(waiting):
+    """An open request of 0.15 shows its names in its note. A payment that asked nobody is no precedent now."""
+    waiting = copy.deepcopy(waiting)
+    for request in waiting.get("pending", ()):
+        if "requester_says" in request:
+            request["requester_says"] = {"note": request["note"].partition(" | from: ")[0]}
+        for payment in request.get("payments", ()):
+            payment.pop("unverified_name", None)
+            payment.pop("is_first", None)
+    return waiting
 
 
 def test_the_policy_change_still_waits_or_has_ended_as_upgraded(stored):

@@ -33,16 +33,18 @@ _COINS = "SELECT txid, vout, sats, branch, place FROM coin WHERE txid IN ({}) OR
 _SPENDS = "SELECT txid, raw FROM tx WHERE txid IN ({}) AND EXISTS (SELECT 1 FROM spend WHERE by = tx.txid)"
 
 
-def coin_labels(ledger: Ledger, coins: Sequence[Coin]) -> list[str]:
+def coin_labels(ledger: Ledger, coins: Sequence[Coin], *, with_notes: bool = True) -> list[str]:
     """Return each coin's label, or else its address's, or its transaction's, or its payment's note, or "".
 
     Change keeps the label of the coins that it comes from, and takes that of its payment only if they have none.
+    Selection leaves the notes out: a service with a note on each payout could otherwise never join its change.
     """
     given = ledger.labels.of_coins(coins)
     unlabelled = [coin for coin, label in zip(coins, given, strict=True) if not label]
     sources = _sources(ledger, [coin for coin in unlabelled if coin.path.branch == CHANGE])
     of_source = dict(zip(sources, ledger.labels.of_coins(list(sources.values())), strict=True))
-    of_txid = _labels_or_notes(ledger, {coin.outpoint.txid for coin in (*unlabelled, *sources.values())})
+    txids = {coin.outpoint.txid for coin in (*unlabelled, *sources.values())}
+    of_txid = _labels_or_notes(ledger, txids) if with_notes else transaction_labels(ledger, txids)
 
     def derived(point: OutPoint) -> str:
         source = sources.get(point)

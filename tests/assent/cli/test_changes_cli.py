@@ -352,7 +352,7 @@ def test_what_the_pages_write_loads_and_what_they_call_exists(
         profile_of_text(whole + ("" if "lists:" in block else lists))
     calls = {tuple(line.split()[1:4]) for line in text.splitlines() if line.startswith("    $ ")}
     for _, *words in calls:
-        assert run([*words[:2], "--help"]) == 0
+        assert run([*(word for word in words[:2] if not word.startswith("-")), "--help"]) == 0
     capsys.readouterr()
 
 

@@ -2,7 +2,19 @@
 
 import pytest
 from worlds.air_gapped import SafeWorld
-from worlds.payees import LARGE_SATS, SOLO, approve, ask, is_signed, look_alike, pay, seen, shown, someone
+from worlds.payees import (
+    LARGE_SATS,
+    SOLO,
+    approve,
+    ask,
+    is_signed,
+    look_alike,
+    pay,
+    psbt_paying,
+    seen,
+    shown,
+    someone,
+)
 from worlds.paying_members import Payers
 from worlds.policed import PolicedWorld
 from worlds.suppliers import COMPANY, DAY_MS, SupplierWorld
@@ -10,6 +22,8 @@ from worlds.twins import unlike
 
 from cluster.admin.request_details import payments_at_node
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.payee_facts import ClaimedName
+from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Answer, GrantGiven
@@ -335,3 +349,12 @@ def test_one_node_without_the_right_to_remove_stops_no_payment(company):
     company.disallow("node2", ACME)
     assert company.listing(ACME) == {"node0", "node1"}
     assert is_signed(company, ask(company, (ACME, 50_000, "")))
+
+
+@pytest.mark.parametrize("outputs", [(0, 0), (1, 0), (2,)])
+def test_a_name_that_no_screen_would_show_makes_the_request_invalid(solo, outputs):
+    psbt, _ = psbt_paying(solo.wallet, [(BEN, 50_000, "")], "a")
+    names = tuple(ClaimedName(output, "Ben") for output in outputs)
+    with pytest.raises(BadRequest) as bad:
+        solo.client.request(solo.wallet, psbt, "", solo.now, solo.entropy(), names=names)
+    assert bad.value.code == "request-names"

@@ -76,9 +76,9 @@ class CoinSet:
         return {held.coin.outpoint: held for held in self.by_use[Use.AVAILABLE]}
 
     def labels_of(self, coins: Sequence[Coin]) -> list[str]:
-        """Return the label of each coin. Each is read once, for all the drafts from this set."""
+        """Return the label that keeps each coin apart. Each is read once, for all the drafts from this set."""
         unread = [coin for coin in coins if coin.outpoint not in self._labels]
-        labels = coin_labels(self.wallet.ledger, unread)
+        labels = coin_labels(self.wallet.ledger, unread, with_notes=False)
         self._labels.update(zip((coin.outpoint for coin in unread), labels, strict=True))
         return [self._labels[coin.outpoint] for coin in coins]
 

@@ -35,7 +35,7 @@ def choose_named(text: str, coins: CoinSet) -> tuple[frozenset[OutPoint], str]:
     """
     uses = {held.coin: use for use, group in coins.by_use.items() for held in group}
     uses |= {coin: Use.FROZEN for coin in uses if coins.is_refused(coin.outpoint)}
-    names = _Names(list(uses), coins.labels_of(list(uses)))
+    names = _Names(list(uses), coin_labels(coins.wallet.ledger, list(uses)))
     chosen, labelled = set[OutPoint](), set[Coin]()
     for name, meant in names.read(text):
         if isinstance(meant, OutPoint):
