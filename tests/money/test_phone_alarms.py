@@ -209,7 +209,7 @@ def test_a_request_says_why_it_asks_and_whether_this_device_has_paid_the_payee(a
     others_sign(app)
     start(app, sats=20_000)
     assert answer(app, yes=True)["payments"][0]["is_first"]
-    others_sign(app, "node0")
+    others_sign(app)
     start(app, sats=30_000)
     assert not answer(app, yes=True)["payments"][0]["is_first"]
 

@@ -100,3 +100,18 @@ def test_a_look_alike_is_shown_with_the_known_address_and_where_they_differ(hand
     assert at.phone.run(TEXTS % ".other-address mark") == [old for old, new in groups if old != new]
     smallest_screen(at.phone, "look-alike")
     looked(at.phone, "approval-look-alike")
+
+
+def test_a_payee_that_was_paid_from_here_can_be_forgotten_in_the_form(handler, looked):
+    at, forgotten = handler(), []
+    wrong = {"to": address(script("thief")), "name": "Garage", "last_ms": 1}
+    listed = {"to": address(script("acme")), "name": "Acme", "last_ms": 0}
+    at.worker.acts["payees"] = lambda **_: {"payees": [wrong, listed]}
+    at.worker.acts["forget-payee"] = lambda wallet, to: forgotten.append(to) or {}
+    at.phone.press("Send")
+    at.phone.unfold("Known payees (2)")
+    assert at.phone.text.count("Forget") == 1
+    looked(at.phone, "send-known")
+    at.phone.press("Forget Garage")
+    at.phone.reads("Known payees (1)")
+    assert forgotten == [wrong["to"]] and "Garage" not in at.phone.text

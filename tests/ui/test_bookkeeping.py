@@ -273,15 +273,14 @@ def test_after_one_consent_and_the_cooldown_the_supplier_is_paid_by_name_unasked
     assert address("Acme") in [out["scriptPubKey"]["address"] for out in paid if out["value"] == 0.007]
 
 
-def test_the_first_device_refuses_the_suppliers_name_for_another_address(company, pages):
+def test_the_suppliers_name_on_another_address_is_not_offered_for_sending(company, pages):
     before, office = len(company("home", "payments")["payments"]), pages("office")
     office.go(company.desk("office").link())
     office.press("Batch")
     chooses(office, company, f"Acme,{address('Not Acme')},50000")
     office.at("batch-review")
-    confirms(office, "office")
-    office.reads("pay that address")
-    assert address("Acme") in office.text
+    office.reads("This puts a listed payee's name on another address")
+    assert rows_of(office, "main .key") == [] and address("Acme") in "".join(office.text.split())
     look(office, "name-moved")
     assert len(company("home", "payments")["payments"]) == before
 

@@ -73,7 +73,7 @@ function more(app, one, answers) {
     invoiceClaims(one),
     claim("approval.origin", says.origin),
     facts([
-      [t("who.new"), one.payments.some((paid) => paid.status === "new") && t("who.new.why")],
+      [t("who.new.payee"), one.payments.some((paid) => paid.status === "new") && t("who.new.why")],
       totalRow(one),
       ...detailRows(one),
       [t("offer.signer"), one.channel_payment?.offer_id && el("code", {}, one.channel_payment.signer)],
