@@ -56,7 +56,8 @@ def test_errors_stand_at_their_field_and_a_large_payment_is_followed_until_it_is
     phone.type("Amount", "")
     phone.press("Continue")
     phone.reads("New address")
-    assert "150000000sat1.50BTCTo“Garage”Note:“Car”" in "".join(phone.text.split())
+    shown = f"150000000sat1.50BTCNewaddress{MINER}Thelinksays:“Garage”(unverified)Note:“Car”"
+    assert shown in "".join(phone.text.split())
     phone.press("Send")
     phone.at("payment")
     worker.others_approve()
