@@ -17,6 +17,7 @@ from assent.events import ignore
 from assent.service.stops import StopKeeper
 from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.gateway import DONE
+from cluster.protocol.payees.shown import Attention
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.phone_requests import open_result, write_result
@@ -154,7 +155,7 @@ def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
             "unverified_name": "Landlord",
             "is_first": True,
             "status": "new",
-            "attention": 2,
+            "attention": Attention.NEW,
         }
     ]
     assert draft["needs"] == {
