@@ -29,7 +29,7 @@ NAMESAKE = OtherPayee(PayeeStatus.LISTED, address_to_script(ACME, Network.REGTES
 FALSE = paid(STRANGER, "acme", PayeeStatus.NEW, namesake=NAMESAKE)
 BATCH = [
     *(paid(address(n), f"Employee {n}", PayeeStatus.PAID, times=1, last_s=1_790_000_000) for n in range(36)),
-    paid(address(40), "", PayeeStatus.OURS, name="hot"),
+    LISTED,
     paid(
         address(41), "Ben", PayeeStatus.PAID, times=2, last_s=1_790_000_000, is_unusual=True, last_sats=9_000
     ),
@@ -90,3 +90,18 @@ def test_a_batch_with_a_listed_name_on_another_address_asks_whether_it_has_chang
     page.press("The address has changed")
     page.idle()
     assert page.run("history.state.args.order.new_address") == ["acme"] and page.run(TEXTS % "main .key")
+
+
+def test_every_status_and_every_other_payee_has_its_words(page):  # noqa: F811
+    statuses = [status for status in PayeeStatus if status is not PayeeStatus.REPLACED]
+    known = (PayeeStatus.LISTED, PayeeStatus.PAID, PayeeStatus.REPLACED)
+    others = [OtherPayee(status, NAMESAKE.payee, name) for status in known for name in ("", "acme")]
+    others.append(OtherPayee(PayeeStatus.CONTACT, NAMESAKE.payee, "acme"))
+    unnamed = [OtherPayee(status, b"", "") for status in (PayeeStatus.OURS, PayeeStatus.UNCONFIRMED)]
+    payments = [
+        *(paid(STRANGER, "acme", status) for status in statuses),
+        *(paid(STRANGER, "acme", PayeeStatus.LOOK_ALIKE, resembles=other) for other in others),
+        *(paid(STRANGER, "acme", PayeeStatus.NEW, namesake=other) for other in (*others, *unnamed)),
+    ]
+    opens(page, "review", DRAFT | {"payments": payments, "order": ORDER})
+    assert len(page.run(TEXTS % ".payees li > b + .known-as")) == len(payments)
