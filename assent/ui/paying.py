@@ -168,12 +168,16 @@ class Paying(Drafts):
 
 
 def _merged(*accounts: Payment) -> Payment:
-    """Return the account of a payee with the most telling status, and with the first namesake that any has."""
-    best = min(accounts, key=lambda payment: [*PayeeStatus].index(payment.status or PayeeStatus.NEW))
+    """Return the account of a payee with the most telling status, and with the warnings that any has."""
+    ranked = [PayeeStatus.REMOVED, *PayeeStatus]
+    best = min(accounts, key=lambda payment: ranked.index(payment.status or PayeeStatus.NEW))
     warned = next((payment for payment in accounts if payment.namesake), best)
+    unusual = next((payment for payment in accounts if payment.is_unusual), best)
     return structs.replace(
         best,
+        is_unusual=unusual.is_unusual,
+        last_sats=unusual.last_sats,
         namesake=warned.namesake,
         said_to_have_moved=warned.said_to_have_moved,
-        attention=max(best.attention, warned.attention),
+        attention=max(best.attention, warned.attention, unusual.attention),
     )

@@ -211,3 +211,11 @@ def test_a_waiting_payment_keeps_its_coins_until_the_repeat_names_others(pocket)
     pocket.fault = None
     pocket(*PAY, "--coins", "a,b")
     assert spent(pocket) == set(points[:3])
+
+
+def test_a_links_message_adds_no_coin_to_those_with_a_label(pocket):
+    first, second, *_ = label_coins(pocket)
+    pocket("label", first, "old savings")
+    pocket("pay", f"bitcoin:{MINER}?message=old%20savings", "9_000sat", *FEE, "--coins", second)
+    pocket.node.confirm()
+    assert len(pocket("pay", "--all", MINER, "--coins", "old savings", *FEE, "--dry-run")["coins"]) == 1

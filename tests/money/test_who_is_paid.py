@@ -22,6 +22,7 @@ from cluster.admin.payee_requests import PayeeNames
 from cluster.errors import UsageError
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.inputs.likeness import address_looks
+from cluster.protocol.records.payments import Origin
 from cluster.protocol.requests.payee_proposals import Action
 from taproot import Network, address_to_script, script_to_address
 
@@ -157,8 +158,11 @@ def named(to: str, name: str, key: str, token=None, **more):
     return replace(plain, order=replace(plain.order, outputs=(output_of(script(to), 10_000, name),)))
 
 
-def test_a_tokens_unasked_payment_only_warns(pocket):
-    pocket.submit(named(GARAGE, "garage", "first", pocket.token()))
+@pytest.mark.parametrize("origin", [Origin.TOKEN, Origin.DEVICE])
+def test_an_unasked_payment_of_a_token_or_another_device_only_warns(pocket, origin):
+    first = named(GARAGE, "garage", "first", pocket.token() if origin is Origin.TOKEN else None)
+    by_device = replace(first, order=replace(first.order, origin=origin, device="node1"))
+    pocket.submit(first if origin is Origin.TOKEN else by_device)
     with pocket.serving():
         pocket.serve(12)
     assert pocket.info("first").status == "broadcast"

@@ -5,7 +5,9 @@ import io
 from pathlib import Path
 
 import pytest
+from money.test_names_at_a_partner import GROWING
 from worlds.btcd import MINER
+from worlds.suppliers import ACME, Proposing
 
 import assent
 from assent.ui.dashboard import Dashboard
@@ -35,6 +37,7 @@ def test_a_wallet_is_paid_at_a_change_address_and_a_repeat_pays_nothing(both):
     assert (repeated["outcome"], repeated["payment"]["id"]) == ("already_paid", first["payment"]["id"])
 
     Path("refill.csv").write_text(f"name,address,amount\nrefill,wallet:hot,9000sat\nann,{MINER},8000sat\n")
+    assert both("pay", "--batch", "refill.csv", *FROM, fails=2)["error"]["code"] == "missing-option"
     keyed = both("pay", "--batch", "refill.csv", "--key", "may", *FROM)
     assert paid(keyed) != paid(first)
     assert both("balance", "--wallet", "hot")["available_sats"] == 18_000
@@ -76,3 +79,37 @@ def test_the_dashboard_drafts_a_payment_to_a_wallet_by_its_name(both, name):
     form = {"act": "draft", "wallet": "savings", "to": name, "amount": "9000 sat", "rate": "2"}
     [payee] = Dashboard(both.datadir, print).act(form)["reply"]["payments"]
     assert (payee["status"], payee["name"], payee.get("unverified_name")) == ("ours", "hot", None)
+
+
+def list_payee(world, to, name):
+    world.approving = set()
+    for node in world.node_names:
+        world.adopt(node, GROWING)
+    proposer, *others = world.node_names
+    Proposing.reply(world, Proposing.propose_payee(world, proposer, to, name), *others)
+    world.run(ms=5_000)
+
+
+def test_a_wallet_never_takes_the_payment_of_a_listed_payee_with_its_name(both):
+    list_payee(both, ACME, "hot")
+    assert both("pay", "hot", "9_000sat", *FROM, fails=2)["error"]["code"] == "ambiguous-payee"
+
+
+def test_a_wallet_that_is_listed_under_its_name_is_paid_by_it(both):
+    list_payee(both, "wallet:hot", "hot")
+    both("pay", "hot", "9_000sat", *FROM)
+    assert both("balance", "--wallet", "hot")["available_sats"] == 9_000
+
+
+def test_a_wallet_that_a_suspended_node_can_spend_is_not_paid_by_name(solo, monkeypatch):
+    solo.earn(900_000)
+    solo.create(name="hot", threshold=1)
+    barred = frozenset({solo.seats["phone"].identity.public})
+    monkeypatch.setattr("assent._client.members.roster_stores.barred_parties", lambda *_: barred)
+    assert solo("pay", "hot", "9_000sat", *FROM, fails=2)["error"]["code"] == "invalid-payee"
+
+
+def test_no_listed_name_holds_up_a_move(solo):
+    solo.earn(900_000)
+    list_payee(solo, ACME, "wallet savings 2")
+    assert solo("wallet", "move", "--fee", "2sat/vB")["done"]

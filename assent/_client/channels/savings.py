@@ -28,6 +28,7 @@ from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from cluster.errors import ChainError, Refused, UsageError, Waiting
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from policy.profile.named_wallets import WALLET
 from policy.profile.wording import sats
 from taproot import RECEIVE, WalletPath
 
@@ -135,7 +136,7 @@ class Moves:
         if address.theft:
             raise Refused(f"no coins moved: {address.theft}", code="channel-refused")
         script = wallet.known.wallet.public.script(WalletPath(RECEIVE, address.index))
-        return output_of(script, amount_sats, f"wallet {wallet.known.wallet.charter.name}")
+        return output_of(script, amount_sats, WALLET + wallet.known.wallet.charter.name)
 
     def _pay(self, command: PaymentCommand, order: Order) -> None:
         planner = PaymentPlanner(command.wallet, order)

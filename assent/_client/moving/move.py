@@ -26,6 +26,7 @@ from cluster.errors import ClusterError, StateError, Waiting
 from cluster.protocol.records.moves import MoveRecord
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
+from policy.profile.named_wallets import WALLET
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["DestinationChosen", "MoveResult", "make_successor", "move_coins"]
@@ -142,7 +143,7 @@ def _sweep(
     script = client.book.by_id[new.wallet_id].public.script(WalletPath(RECEIVE, destination.index))
     trusted = {roster.name_of(m.identity) for m in old.members if new.participant(m.identity) is not None}
     client.progress(DestinationChosen(new.name, destination.address, destination.index))
-    payee = output_of(script, 0, f"wallet {new.name}")
+    payee = output_of(script, 0, WALLET + new.name)
     remains, refusal = Sweep(client, wallet, new.wallet_id, payee, trusted, options).run()
     if refusal is not None:
         raise refusal.error(old.name, new.name, destination.address)

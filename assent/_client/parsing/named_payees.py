@@ -18,6 +18,10 @@ __all__ = ["Wallets", "named_destination", "payee_or_wallet", "removed_name"]
 class Wallets(Protocol):
     """The other wallets of a client."""
 
+    @property
+    def key(self) -> str | None:
+        """The idempotency key of the payment, if it has one."""
+
     def names(self) -> list[str]:
         """Return their names."""
 
@@ -40,7 +44,9 @@ def named_destination(
     is_own = bool(addresses) and labels.is_own(addresses[0])
     alike = [it for it in (wallets.names() if wallets else ()) if name_looks(it) == name_looks(name)]
     if name in alike:
-        addresses = labels.addresses_like(name)
+        listing = labels.listing().items()
+        listed_as = (to for to, it in listing if it and name_looks(it) == name_looks(name))
+        addresses = [to for to in {*labels.addresses_like(name), *listed_as} if not to.startswith(WALLET)]
     elif is_own:  # a token or a phone can set such a label
         raise UsageError(
             f"`{quoted}` is the label of one of this wallet's own addresses; to pay yourself, give the address",
@@ -50,7 +56,7 @@ def named_destination(
         if labels.was_removed(name):
             raise removed_name(name)
         return None
-    meanings = [*(WALLET + it for it in alike), *addresses]
+    meanings = [*(WALLET + it for it in alike), *sorted(addresses)]
     if len(meanings) > 1:
         listed = " and ".join(shown(it, 100) for it in meanings[:3]) + (" and more" if meanings[3:] else "")
         raise UsageError(

@@ -215,6 +215,14 @@ def _listed_entry(where: str, address: str, amount: int | None, name: str, netwo
 
 
 def _with_wallets(entries: Sequence[Entry], wallets: Wallets | None) -> list[Entry]:
+    to_wallet = next((entry for entry in entries if not entry.script), None)
+    if to_wallet and wallets and wallets.key is None and len(entries) > 1:
+        # A repeat is known by its addresses, and a wallet's changes.
+        raise UsageError(
+            f"{to_wallet.where}: a wallet among several payees needs a key, or a repeat could pay them all twice; "
+            "add --key, or `key` in Python",
+            code="missing-option",
+        )
     return [entry if entry.script else _paying_wallet(entry, wallets) for entry in entries]
 
 

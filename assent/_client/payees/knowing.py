@@ -12,6 +12,7 @@ from assent._client.payees.history import PaidPayees
 from assent._client.payment_state.contacts import Contacts
 from assent._client.payment_state.ledger import Ledger
 from assent._client.syncing.state import SyncedWallet
+from cluster.errors import ClusterError
 from cluster.protocol.messages.payee_facts import PayeeStatus
 from cluster.protocol.payees.knowledge import NO_HISTORY, Knowledge, NameTable
 from cluster.protocol.payees.our_wallets import our_wallets
@@ -24,13 +25,21 @@ from taproot import Network, Spend, address_to_script
 
 __all__ = ["KnownNames", "knowledge_from", "payees_in", "payees_of_draft", "payees_of_subject", "wallets_of"]
 
+_OWN_NODE_S = 3.0
+
 
 def wallets_of(ledger: Ledger) -> list[Wallet]:
     """Return the client's wallets that are ours. Call this outside `reading`."""
     if ledger.party is None:
         return []
-    finished = (entry.wallet for entry in ledger.client_wallets().wallets.values() if entry.wallet)
-    return our_wallets(finished, ledger.party.need_roster())
+    finished = [entry.wallet for entry in ledger.client_wallets().wallets.values() if entry.wallet]
+    suspended = frozenset[bytes]()
+    if len(finished) > 1:
+        from assent._client.members.roster_stores import barred_parties  # most clients have one wallet
+
+        with suppress(ClusterError):
+            suspended = barred_parties(ledger.party.datadir, _OWN_NODE_S)
+    return our_wallets(finished, ledger.party.need_roster(), suspended)
 
 
 def knowledge_from(contacts: Contacts, wallets: Sequence[Wallet], network: Network) -> Knowledge:

@@ -1,6 +1,6 @@
 """Indexes whom a wallet has paid, by address, by name and by how the address looks.
 
-A payment counts once it was broadcast, unless it is stopped. One that a token or somebody else started, and that no
+A payment counts once it was broadcast, unless it is stopped. One that a token or another device started, and that no
 approver is known to have approved, only causes warnings, since a thief can cause those. Deposits never count.
 """
 
@@ -105,7 +105,7 @@ def _index_some(db: Connection, book: WalletDb) -> None:
 
 def _was_asked(record: PaymentRecord, sent: Sequence[bytes | None]) -> bool:
     answers = (said for verdicts in sent for said in verdicts_in(verdicts))
-    is_by_owner = record.origin in (Origin.TERMINAL, Origin.DEVICE)
+    is_by_owner = record.origin is Origin.TERMINAL
     return is_by_owner or any(said.approver and said.decision == "approve" for said in answers)
 
 

@@ -17,6 +17,7 @@ from assent._client.addresses.payee_names import (
 from assent._client.client_device import reject_viewer
 from assent._client.datadir.records import wallets_of_client
 from assent._client.payments.commands.command import PaymentCommand
+from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.results.results import Outcome
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, open_wallet
@@ -25,7 +26,7 @@ from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
-from cluster.errors import Refused, UsageError
+from cluster.errors import PeerError, Refused, UsageError
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 
@@ -128,6 +129,11 @@ def read_with_names[T](call: Call, command: PaymentCommand, read: Callable[[], T
     charter, labels = wallet.known.wallet.charter, wallet.labels
     if any(map(labels.addresses_named, typed)):
         ask_own_node(datadir, charter, labels)  # a name may have passed from a removed payee to a new one
+    if not set(typed).isdisjoint(OwnWallets(wallet, None).names()) and not ask_own_node(
+        datadir, charter, labels
+    ):
+        with suppress(PeerError, UsageError):  # a listed payee may have that wallet's name
+            learn_from_cluster(command.unlock(), charter, labels)
     return with_learned_names(
         read,
         typed,

@@ -358,3 +358,15 @@ def test_a_name_that_no_screen_would_show_makes_the_request_invalid(solo, output
     with pytest.raises(BadRequest) as bad:
         solo.client.request(solo.wallet, psbt, "", solo.now, solo.entropy(), names=names)
     assert bad.value.code == "request-names"
+
+
+@pytest.mark.parametrize("last_step", ["erases", "repeats"])
+def test_no_thief_changes_which_address_had_a_name_last(last_step):
+    world, former = SupplierWorld(ANYONE), someone("former")
+    for to, coin in ((former, "december"), (former, "january"), (BEN, "february")):
+        pay(world, (to, LARGE_SATS, "Ben"), coin=coin)
+    own = world.wallet.public.address(WalletPath(1, 1))
+    steps = [(own, "february"), (own, "january")] if last_step == "erases" else [(former, "january")]
+    for to, coin in steps:
+        assert is_signed(world, ask(world, (to, 50_000, ""), coin=coin, fee_sats=20_000))
+    assert shown(world, "cara", former, "Ben").namesake.to == BEN

@@ -51,7 +51,7 @@ class OwnWallets:
             return earlier
         if target is None or not target.may_receive or entry.is_moved:
             raise UsageError(
-                f"wallet {name} is unfinished, was moved, or is not held by most nodes; pay another wallet",
+                f"wallet {name} is unfinished, was moved, or is not held by enough trusted nodes; pay another wallet",
                 code="invalid-payee",
             )
         with wallet_beside(self.payer, name) as payee:

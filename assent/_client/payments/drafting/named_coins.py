@@ -35,7 +35,7 @@ def choose_named(text: str, coins: CoinSet) -> tuple[frozenset[OutPoint], str]:
     """
     uses = {held.coin: use for use, group in coins.by_use.items() for held in group}
     uses |= {coin: Use.FROZEN for coin in uses if coins.is_refused(coin.outpoint)}
-    names = _Names(list(uses), coin_labels(coins.wallet.ledger, list(uses)))
+    names = _Names(list(uses), _labels(coins.wallet, list(uses)))
     chosen, labelled = set[OutPoint](), set[Coin]()
     for name, meant in names.read(text):
         if isinstance(meant, OutPoint):
@@ -63,11 +63,21 @@ def names_exactly(text: str, wallet: SyncedWallet, inputs: Collection[OutPoint])
     coins = list(filter(None, map(wallet.book.coin, inputs)))
     named = set[OutPoint]()
     try:
-        for _, meant in _Names(coins, coin_labels(wallet.ledger, coins)).read(text):
+        for _, meant in _Names(coins, _labels(wallet, coins)).read(text):
             named.update([meant] if isinstance(meant, OutPoint) else (coin.outpoint for coin in meant))
     except UsageError:
         return False
     return named == set(inputs)
+
+
+def _labels(wallet: SyncedWallet, coins: Sequence[Coin]) -> list[str]:
+    """Return the coins' labels. A payment's note may come from a link or a token, so it never joins a label."""
+    given = coin_labels(wallet.ledger, coins, with_notes=False)
+    taken = {_spelling(label).casefold() for label in given}
+    notes = (
+        "" if _spelling(note).casefold() in taken else note for note in coin_labels(wallet.ledger, coins)
+    )
+    return [label or note for label, note in zip(given, notes, strict=True)]
 
 
 class _Names:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import batched, chain, takewhile
+from itertools import batched, chain, groupby, islice
 
 from msgspec.structs import replace
 
@@ -26,7 +26,10 @@ from cluster.protocol.records.table import read
 from cluster.protocol.requests.precedents import coins_in
 from cluster.protocol.requests.subject import Subject
 
-type _Bearers = list[tuple[bytes, str]]
+_Bearers = list[tuple[bytes, str]]
+
+_MAX_REPLACED = 8
+"""How many replaced payments are passed in search of the address that last had a name."""
 
 
 class PaidPayees:
@@ -72,7 +75,8 @@ class PaidPayees:
             return
         for records in rivals:
             self._undo(records, subject.wallet.wallet_id, turn)
-        entry = PayeesPaid(turn.now.wall_ms, subject.spend_id, coins, tuple(rows.values()), False)
+        kept = tuple(rows.values()) if is_approved else _without_names(rows.values())
+        entry = PayeesPaid(turn.now.wall_ms, subject.spend_id, coins, kept, False)
         self._store(entry, subject.wallet.wallet_id, turn)
 
     def note_stopped(self, coins: Iterable[Coin], wallet_id: bytes, turn: Turn) -> None:
@@ -105,7 +109,7 @@ class PaidPayees:
         return list({entry.spend_id: entry for entry in heads}.values())
 
     def _undo(self, records: Sequence[PayeesPaid], wallet_id: bytes, turn: Turn) -> None:
-        rows = tuple(_rows_in(records))
+        rows = _without_names(_rows_in(records))
         self._store(replace(records[0], at_ms=turn.now.wall_ms, rows=rows, is_undone=True), wallet_id, turn)
 
     def _store(self, whole: PayeesPaid, wallet_id: bytes, turn: Turn) -> None:
@@ -124,6 +128,7 @@ class PaidHistory:
         self._left_out = {records[0].spend_id for records in rivals}
         self._uncounted = Counter(payee for it in rivals for payee in {row.payee for row in _rows_in(it)})
         self._named: dict[str, tuple[_Bearers, _Bearers]] = {}
+        self._known: set[bytes] = set()
         self._unknown_looks: set[str] = set()
 
     def times(self, payee: bytes) -> int:
@@ -138,6 +143,7 @@ class PaidHistory:
             row = next(row for row in entry.rows if row.payee == payee)
             times = max(1, row.times - self._uncounted[payee]) if times is None else times
             if not entry.is_undone and entry.spend_id not in skipped:
+                self._known.add(payee)
                 yield EarlierPayment(entry.at_ms // 1000, row.sats, times)
             skipped.add(entry.spend_id)
 
@@ -153,15 +159,21 @@ class PaidHistory:
     def bearers(self, looks: str) -> tuple[_Bearers, _Bearers]:
         """Return `named`, and the same for the very last payment with that name if that no longer counts."""
         if looks not in self._named:
-            entries = self._find(Known.NAME, looks.encode())
-            newest = next(entries, None)
-            is_replaced = newest is not None and (newest.is_undone or newest.spend_id in self._left_out)
-            standing = _first_payment(
-                _standing(chain([newest] if newest else [], entries), self._left_out), looks
-            )
-            replaced = _first_payment(self._find(Known.NAME, looks.encode()), looks) if is_replaced else []
+            standing, replaced = _Bearers(), _Bearers()
+            payments = groupby(self._find(Known.NAME, looks.encode()), key=lambda entry: entry.spend_id)
+            for _, records in islice(payments, _MAX_REPLACED):
+                bearers = [
+                    (row.payee, row.name) for row in _rows_in(records) if name_looks(row.name) == looks
+                ]
+                if any(self._is_known(payee) for payee, _ in bearers):
+                    standing = bearers
+                    break
+                replaced = replaced or bearers
             self._named[looks] = standing, replaced
         return self._named[looks]
+
+    def _is_known(self, payee: bytes) -> bool:
+        return payee in self._known or next(self.payments_to(payee), None) is not None
 
     def looking_like(self, part: str) -> Iterator[PayeesPaid]:
         """Yield the records in which an address has one of the `address_looks`, newest first."""
@@ -192,14 +204,6 @@ class ReplacedPayments:
             yield from _with_looks(self._history.looking_like(part), part)
 
 
-def _first_payment(entries: Iterator[PayeesPaid], looks: str) -> _Bearers:
-    """Return the payees whose name has these looks in the first payment among the records."""
-    if (first := next(entries, None)) is None:
-        return []
-    same = chain([first], takewhile(lambda entry: entry.spend_id == first.spend_id, entries))
-    return [(row.payee, row.name) for row in _rows_in(same) if name_looks(row.name) == looks]
-
-
 def _with_looks(entries: Iterable[PayeesPaid], part: str) -> Iterator[tuple[bytes, str]]:
     return ((row.payee, row.name) for row in _rows_in(entries) if part in address_looks(row.to))
 
@@ -221,6 +225,11 @@ def _standing(newest_first: Iterable[PayeesPaid], left_out: Iterable[bytes] = ()
 
 def _rows_in(records: Iterable[PayeesPaid]) -> Iterator[PaidRow]:
     return (row for entry in records for row in entry.rows)
+
+
+def _without_names(rows: Iterable[PaidRow]) -> tuple[PaidRow, ...]:
+    """Only an approval writes a name, so that no thief can change which address had it last."""
+    return tuple({row.payee: replace(row, name="") for row in rows}.values())
 
 
 def _rows_of(subject: Subject, names: Iterable[ClaimedName]) -> dict[tuple[bytes, str], PaidRow]:
