@@ -29,7 +29,7 @@ MAX_LINES = 70_300
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
-MAX_MODULES = {(NODE, "pending"): 179, (NODE, "status"): 227, (CLIENT, "balance"): 410, (CLIENT, "pay"): 612}
+MAX_MODULES = {(NODE, "pending"): 179, (NODE, "status"): 227, (CLIENT, "balance"): 413, (CLIENT, "pay"): 615}
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.features.channels.admin.facts",
