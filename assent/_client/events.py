@@ -169,6 +169,10 @@ class PaymentPrepared(Event, frozen=True):
             lines.append(
                 f"signed by the recovery leaf {spend.leaf.name} ({spend.leaf.needed} of {spend.leaf.keys} keys)"
             )
+        if self.payees:
+            from cluster.admin.payee_lines import PAYER, closing_lines
+
+            lines += closing_lines(self.payees, PAYER)
         return "\n".join(lines)
 
 

@@ -19,6 +19,7 @@ from assent.cli.request_rows import (
     AFTER_PROOF,
     after_rejection,
     approval_rows,
+    closing_rows,
     print_addresses,
     spend_rows,
     with_levels,
@@ -164,18 +165,16 @@ def request_text(output: Output, request: OpenRequest, roster: Roster) -> str:
         f"  {approver.wallet_title(subject.wallet, roster)}",
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
-    rows += spend_rows(
-        _lines(request), payments_at_approver(view), requester_says(subject), lists_all=output.verbose
-    )
+    payments = payments_at_approver(view)
+    rows += spend_rows(_lines(request), payments, requester_says(subject), lists_all=output.verbose)
     rows.append(f"  match words: {request_words(subject.request_id)}")
     is_sending = subject.is_channel_payment and view.state == "signing"
     rows.append(
         f"  state {payment_progress(view.codes, is_sending=is_sending) or view.state}, as the coordinator says"
     )
     rows += approval_rows(request.approvals, [entry.name for entry in roster.people])
-    return "\n".join(
-        output.styled(output.amounts(row), level) for row, level in with_levels(rows, request.precedents)
-    )
+    levelled = with_levels(rows, request.precedents) + closing_rows(payments)
+    return "\n".join(output.styled(output.amounts(row), level) for row, level in levelled)
 
 
 def _lines(request: OpenRequest) -> list[str]:

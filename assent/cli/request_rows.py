@@ -17,7 +17,7 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.dates import local_date
 from cluster.admin.member_replies import MembersShown
-from cluster.admin.payee_lines import claim_line, is_warning, payment_lines
+from cluster.admin.payee_lines import claim_line, closing_lines, is_warning, payment_lines
 from cluster.admin.pending import ApprovalEnds, Approvals, ProofShown, RequesterSays, RequestShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
@@ -34,6 +34,7 @@ __all__ = [
     "people_in",
     "print_addresses",
     "request_rows",
+    "closing_rows",
     "spend_rows",
     "spend_rows_of",
     "status_rows",
@@ -68,7 +69,12 @@ def request_rows(
     rows += status_rows(request, people)
     level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
     reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
-    return with_levels(rows, request.warnings or ()) + reasons
+    return with_levels(rows, request.warnings or ()) + reasons + closing_rows(request.payments or ())
+
+
+def closing_rows(payments: Sequence[Payment]) -> list[tuple[str, Level]]:
+    """Return the lines that stand last before an owner decides."""
+    return [(f"  {line}", Level.WARNING) for line in closing_lines(payments)]
 
 
 def with_levels(rows: Iterable[str], warnings: Iterable[str]) -> list[tuple[str, Level]]:

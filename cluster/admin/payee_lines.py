@@ -6,13 +6,25 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from msgspec import structs
+
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.protocol.messages.payee_facts import PayeeStatus
-from cluster.protocol.payees.shown import MAX_UNSUMMED, KnownPayee, Payment, changed_first
+from cluster.protocol.payees.shown import MAX_UNSUMMED, Attention, KnownPayee, Payment, changed_first
 from policy.profile.wording import sats
 
-__all__ = ["PAYER", "REQUESTER", "claim_line", "is_warning", "payee_lines", "payment_lines", "short_payee"]
+__all__ = [
+    "PAYER",
+    "REQUESTER",
+    "claim_line",
+    "is_warning",
+    "closing_lines",
+    "payee_lines",
+    "quoted",
+    "payment_lines",
+    "short_payee",
+]
 
 REQUESTER = "the requester says"
 PAYER = "the link, file or program says"
@@ -56,6 +68,16 @@ def payment_lines(
     return [*lines, *lines_of(usual if lists_all else ())]
 
 
+def closing_lines(payments: Sequence[Payment], source: str = REQUESTER) -> list[str]:
+    """Repeat a batch's worst row, for the end of a screen whose beginning may scroll away."""
+    changed = changed_first(payments)
+    if len(payments) <= MAX_UNSUMMED or not changed or changed[0].attention < Attention.NAME:
+        return []
+    worst = changed[0]
+    *_, warning = filter(is_warning, payee_lines(structs.replace(worst, is_unusual=False), source))
+    return [f"CHECK above all: {sats(worst.amount_sats)} to {worst.to}", f"  {warning}"]
+
+
 def payee_lines(payment: Payment, source: str = REQUESTER) -> Iterator[str]:
     """Yield what this device knows of a payee, and only then what is claimed, so that no claim can stand in for it."""
     if payment.status is not None:
@@ -72,14 +94,14 @@ def payee_lines(payment: Payment, source: str = REQUESTER) -> Iterator[str]:
 
 def claim_line(what: str, text: str, source: str = REQUESTER) -> str:
     """Return a text that nobody has verified, marked as such."""
-    return f"{source}: {what} {_quoted(text)} (unverified)"
+    return f"{source}: {what} {quoted(text)} (unverified)"
 
 
 def short_payee(text: str, status: PayeeStatus | None, *, is_claimed: bool) -> str:
     """Return a payee's name or address for one cell of a list."""
     if status is PayeeStatus.OURS and not is_claimed:
         return f"our wallet {one_line(text)}"
-    named = f"{_quoted(text)} (unverified)" if is_claimed else one_line(text)
+    named = f"{quoted(text)} (unverified)" if is_claimed else one_line(text)
     return f"the removed payee {named}" if status is PayeeStatus.REMOVED else named
 
 
@@ -96,10 +118,10 @@ def _status_line(payment: Payment, source: str) -> str:
         case PayeeStatus.OURS:
             return f"our wallet {one_line(payment.name)}" if payment.name else "one of our wallets"
         case PayeeStatus.LISTED:
-            listed = f"the listed payee {_quoted(payment.name)}" if payment.name else "a listed payee"
+            listed = f"the listed payee {quoted(payment.name)}" if payment.name else "a listed payee"
             return f"{listed}; {paid}" if paid else listed
         case PayeeStatus.CONTACT:
-            return f"your contact {_quoted(payment.name)}{paid and f'; {paid}'}"
+            return f"your contact {quoted(payment.name)}{paid and f'; {paid}'}"
         case PayeeStatus.PAID:
             return paid
         case PayeeStatus.REMOVED:
@@ -121,19 +143,19 @@ def _namesake_words(other: KnownPayee) -> str:
         case PayeeStatus.OURS:
             return f"{one_line(other.name)} is the name of one of our wallets, and this address is not its"
         case PayeeStatus.LISTED:
-            return f"the listed payee {_quoted(other.name)} has {other.to}"
+            return f"the listed payee {quoted(other.name)} has {other.to}"
         case PayeeStatus.CONTACT:
-            return f"your contact {_quoted(other.name)} has {other.to}"
+            return f"your contact {quoted(other.name)} has {other.to}"
         case PayeeStatus.PAID:
-            return f"the last payment to {_quoted(other.name)} went to {other.to}"
+            return f"the last payment to {quoted(other.name)} went to {other.to}"
         case PayeeStatus.REPLACED:
-            return f"a payment to {_quoted(other.name)} that was replaced or stopped had {other.to}"
+            return f"a payment to {quoted(other.name)} that was replaced or stopped had {other.to}"
         case _:
             return "a node knows that name by another address, which no second node confirms"
 
 
 def _whose(other: KnownPayee) -> str:
-    name = f" {_quoted(other.name)}" if other.name else ""
+    name = f" {quoted(other.name)}" if other.name else ""
     if other.status is PayeeStatus.PAID:
         return f"one that was paid before{name and f' as{name}'}"
     if other.status is PayeeStatus.REPLACED:
@@ -149,6 +171,7 @@ def _summary(usual: Sequence[Payment], *, has_changed: bool, lists_all: bool) ->
     return f"nothing new for {whom}, with {total} ({kinds}){':' if lists_all else '; --verbose lists them'}"
 
 
-def _quoted(text: str) -> str:
+def quoted(text: str) -> str:
+    """Return somebody's text on one line, in quotes."""
     # A closing quote or a run of spaces would let the text end its own line, and imitate the next one.
     return "“" + one_line(re.sub(" +", " ", text).replace("“", '"').replace("”", '"')) + "”"

@@ -72,7 +72,7 @@ def _load_handler(node: Node, past: PolicyPast) -> PayeeHandler:
     )
     handler = PayeeHandler(surroundings)
     node.signing.tickets.precedents.removed = handler.removed_among
-    node.judge.removed_payees = lambda subject: frozenset(handler.removals_in(subject))
+    node.judge.removed_payees = lambda wallet_id, payees: frozenset(handler.removals_of(wallet_id, payees))
     return handler
 
 

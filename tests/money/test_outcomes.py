@@ -336,14 +336,14 @@ def test_the_request_carries_the_note_and_the_names(pocket, monkeypatch):
     notes, ask = [], signing.ask
 
     def noting(client, subject, *arguments, **options):
-        notes.append(subject.note)
+        notes.append((subject.note, [claim.name for claim in subject.names]))
         return ask(client, subject, *arguments, **options)
 
     monkeypatch.setattr(signing, "ask", noting)
     pocket("label", MINER, "Acme")
     payment = pocket(*PAY, "--note", "rent\x1b[2J")["payment"]
     pocket("bump", "--fee", "9sat/vB", *NOW)
-    assert notes == ["rent\x1b[2J | 0: Acme"] * 2
+    assert notes == [("rent\x1b[2J", ["Acme"])] * 2
     for name in ((), (payment["txid"],)):
         assert run(["payments", *name, "--datadir", "client"]) == 0
         text = pocket.capsys.readouterr().out

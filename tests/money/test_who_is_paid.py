@@ -225,3 +225,9 @@ def test_looking_a_payee_up_costs_the_same_after_many_payments(pocket):
         few = steps(wallet)
         pay_more(wallet, range(110, 5_000))
         assert steps(wallet) <= few
+
+
+def test_a_bare_address_takes_the_name_whose_address_is_new_and_its_summary_keeps_that_a_name(pocket):
+    add_acme(pocket.world, ACME)
+    payment = pocket("pay", GARAGE, "9_000sat", "--new-address", "acme", *FEE)["payment"]
+    assert payment["summary"] == f"9_000sat to {GARAGE} (named “acme”)"

@@ -21,6 +21,7 @@ def differences(stored: object, today: object, place: str = "it") -> list[str]:
         return []  # a payment that waits now says for whom
     if place.endswith(".summary") and isinstance(today, str) and today != stored:
         today = re.sub(r" to \d+ payees?,(?= in a batch)", "", today)
+        today = re.sub(r"(\w+) \(named “(.*)”\)", r"\2 (\1)", today)
     if re.search(r"coins\[\d+\]\.label$", place) and stored == "":
         return []  # change now shows its payment's note
     if isinstance(stored, str) and today != stored:

@@ -149,7 +149,7 @@ class ScriptedJudge:
     paid: PaidByChannel | None = None
     restored: RestoredHolds = field(default_factory=RestoredHolds)
 
-    def removed_payees(self, subject: Subject) -> frozenset[bytes]:
+    def removed_payees(self, wallet_id: bytes, payees: list[bytes]) -> frozenset[bytes]:
         return frozenset()
 
     def use_proofs(self, rules: object) -> None:

@@ -191,12 +191,14 @@ def with_new_addresses(payees: Sequence[Payee], names: Sequence[str]) -> tuple[P
     """Mark the payees whose address the requester says to have changed. Raise UsageError for a name that none has."""
     if not names:
         return tuple(payees)
+    if len(payees) == len(names) == 1 and not payees[0].name:
+        payees = [replace(payees[0], name=payee_name(names[0]))]
     given = {name_looks(payee.name) for payee in payees if payee.name}
     for name in names:
         if name_looks(name) not in given:
             raise UsageError(
                 f"no payee of this payment is called `{shown(name, 100)}`; "
-                "give the name of the payee whose address is new",
+                "give the name that the batch, the link or the label has for the new address",
                 code="unknown-payee",
             )
     moved = set(map(name_looks, names))

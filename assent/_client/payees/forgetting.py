@@ -62,6 +62,7 @@ def _script_of(wallet: SyncedWallet, history: PaidPayees, payee: str) -> bytes:
 
 def _unknown(payee: str) -> UsageError:
     return UsageError(
-        f"`{shown(payee, 100)}` is no payee that has a label or was paid; `assent payees` lists the names",
+        f"`{shown(payee, 100)}` is no payee that has a label or was paid from here; `assent payees` lists the names, "
+        "and `assent policy disallow ADDRESS` makes nodes and approvers distrust an address",
         code="unknown-payee",
     )

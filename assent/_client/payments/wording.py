@@ -87,7 +87,9 @@ _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTL
 
 
 def describe(payment: Payment, network: Network) -> str:
-    """Return what a payment does, such as "5_000sat to 3 payees: Acme (bc1q...) and 2 more"."""
+    """Return what a payment does, such as "5_000sat to 3 payees: bc1q... (named “Acme”) and 2 more"."""
+    from cluster.admin.payee_lines import quoted  # imported late: `balance` describes no payment
+
     record = payment.record
     purpose = f"to {one_line(name)}" if (name := source_name(record)) else "for a Lightning invoice"
     if payment.channel is not None:
@@ -101,7 +103,7 @@ def describe(payment: Payment, network: Network) -> str:
         return f"{sats(sum(output.sats for output in record.outputs))} to {payees}, in a batch of {count:,}"
     first = record.outputs[0]
     address = script_to_address(first.script, network) or "a script"
-    payee = f"{one_line(first.name)} ({address})" if first.name else address
+    payee = f"{address} (named {quoted(first.name)})" if first.name else address
     total = "all funds" if record.kind in SWEEPING else sats(sum(output.sats for output in record.outputs))
     if record.kind is PaymentKind.RESCUE and payment.paying:  # a rescue can have several transactions
         total = counted(len(payment.paying[-1].inputs), "coin")

@@ -73,6 +73,10 @@ def _forget(call: Call, wallet: str, payee: str) -> None:
     with open_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as opened:
         forgotten = forget_payee(opened, datadir, payee)
     call.output.give(forgotten, f"{forgotten.address} is forgotten; the books keep its payments")
+    advice = f"assent policy disallow {forgotten.address}"
+    call.output.talk(
+        f"Nodes and approvers keep their own records. If it is a thief's address, also run `{advice}`."
+    )
 
 
 def _fetched(call: Call, fetch: Callable[[], NamesShown], *, is_needed: bool) -> NamesShown | None:

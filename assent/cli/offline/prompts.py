@@ -21,7 +21,7 @@ from assent._device.airgap.signer import AirGappedSigner
 from assent.cli.offline.member_screen import show_change
 from assent.cli.output import Output, words_table
 from assent.cli.prompts import confirmed_by_user
-from assent.cli.request_rows import spend_rows, with_levels
+from assent.cli.request_rows import closing_rows, spend_rows, with_levels
 from assent.cli.terminal import with_btc
 from assent.events import Level
 from cluster.admin.end_words import end_date
@@ -103,6 +103,8 @@ class OwnerPrompts:
         for warning in precedents_at_node(self.signer.premises.node, ticket, ticket.made_at_ms):
             self.tell(f"  {warning}", Level.WARNING)
         self.tell("\n".join(self._answer_rows(ticket, others)))
+        for row, level in closing_rows(payments):
+            self.tell(row, level)
         self.tell(f"  match words: {request_words(subject.request_id)}\n")
 
     def _answer_rows(self, ticket: Ticket, others: Sequence[str]) -> list[str]:

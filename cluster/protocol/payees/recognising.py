@@ -116,8 +116,11 @@ def _namesake(paid: Paid, known: Recognition, knowledge: Knowledge) -> OtherPaye
         return _other_than(paid.payee, wallets, PayeeStatus.OURS)
     if bearers := _bearers(paid, knowledge.contacts):
         return _other_than(paid.payee, bearers, PayeeStatus.CONTACT)
-    last_paid = _other_than(paid.payee, list(knowledge.history.named(looks)), PayeeStatus.PAID)
-    return last_paid or _other_than(paid.payee, list(knowledge.replaced.named(looks)), PayeeStatus.REPLACED)
+    for status, past in ((PayeeStatus.PAID, knowledge.history), (PayeeStatus.REPLACED, knowledge.replaced)):
+        bearers = [bearer for bearer in past.named(looks) if bearer[0] not in knowledge.removed]
+        if other := _other_than(paid.payee, bearers, status):
+            return other
+    return None
 
 
 def _bearers(paid: Paid, directory: Directory) -> list[tuple[bytes, str]]:
@@ -148,5 +151,5 @@ def _resembled(payee: bytes, knowledge: Knowledge) -> Iterator[OtherPayee]:
     }
     for status, source in sources.items() if looks else ():
         for other, name in source.alike(looks):
-            if other != payee:
+            if other != payee and other not in knowledge.removed:
                 yield _other(status, other, name)

@@ -14,7 +14,15 @@ from taproot import Network, payee_text
 if TYPE_CHECKING:
     from cluster.protocol.payees.recognising import Paid
 
-__all__ = ["MAX_UNSUMMED", "KnownPayee", "Payment", "changed_first", "payee_or_script", "payments_shown"]
+__all__ = [
+    "MAX_UNSUMMED",
+    "Attention",
+    "KnownPayee",
+    "Payment",
+    "changed_first",
+    "payee_or_script",
+    "payments_shown",
+]
 
 MAX_UNSUMMED = 3
 """Up to so many payees are all shown, even if nothing about them has changed."""

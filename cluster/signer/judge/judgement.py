@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
@@ -243,8 +243,8 @@ class ChannelGate(Protocol):
 class Judge(Protocol):
     """Judges one node's requests, and tracks the state that its judgements depend on."""
 
-    removed_payees: Callable[[Subject], frozenset[bytes]]
-    """Finds a request's payees that were removed. The handler of proposals sets it when it loads."""
+    removed_payees: Callable[[bytes, Sequence[bytes]], frozenset[bytes]]
+    """Finds which of some payees were removed for a wallet. The handler of proposals sets it when it loads."""
 
     @property
     def profiles(self) -> Profiles:

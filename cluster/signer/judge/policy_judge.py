@@ -7,7 +7,7 @@ one, and a node without any profile refuses everything.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from typing import TYPE_CHECKING, Self
 
@@ -117,7 +117,7 @@ class PolicyJudge(Timekeeper):
         self._proof_rules: ProofRules | None = None
         self._log = chain
         self.paid: PaidByChannel | None = None
-        self.removed_payees: Callable[[Subject], frozenset[bytes]] = lambda subject: frozenset()
+        self.removed_payees: Callable[[bytes, Sequence[bytes]], frozenset[bytes]] = lambda *_: frozenset()
 
     def with_payments(self) -> PaidByChannel:
         """Return `paid`, which is created on the first call."""
@@ -363,7 +363,9 @@ class PolicyJudge(Timekeeper):
             listed_wallets=() if profile is None else profile.listed_wallets,
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
-            removed=self.removed_payees(subject),
+            removed=self.removed_payees(
+                subject.wallet.wallet_id, [it.payee for it in subject.spend.outputs_to_others]
+            ),
             funds_channel=bool(self._gated(subject).funding),
         )
         return facts if self.paid is None else self.paid.known_of(facts, subject, now)

@@ -304,5 +304,7 @@ def test_a_payroll_s_changed_address_is_on_the_first_screen_and_the_rest_can_be_
     first_screen = "".join(screen.splitlines()[:24])
     assert someone("thief") in first_screen and f"“employee 187” went to {staff[187][0]}" in first_screen
     assert "nothing new for 199 more payees" in shown and "employee 100" not in shown
+    last_lines = at_node(home, capsys, "pending").partition(request)[2].partition("\n\n")[0].splitlines()[-4:]
+    assert f"CHECK above all: 400_187sat to {someone('thief')}" in "".join(last_lines)
     listed = at_node(home, capsys, "explain", request, "--verbose")
     assert all(to in listed and name in listed for to, _, name in staff)

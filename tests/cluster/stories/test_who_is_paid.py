@@ -370,3 +370,13 @@ def test_no_thief_changes_which_address_had_a_name_last(last_step):
     for to, coin in steps:
         assert is_signed(world, ask(world, (to, 50_000, ""), coin=coin, fee_sats=20_000))
     assert shown(world, "cara", former, "Ben").namesake.to == BEN
+
+
+def test_disallowing_a_thief_who_was_paid_gives_the_name_back(company):
+    forged = look_alike(BEN)
+    pay(company, (BEN, LARGE_SATS, "Ben"))
+    pay(company, (forged, LARGE_SATS, "Ben"))
+    company.disallow("cara", forged)
+    assert not shown(company, "cara", BEN, "Ben").attention
+    assert shown(company, "cara", THIEF, "Ben").namesake.to == BEN
+    assert shown(company, "cara", forged, "Ben").status == "removed"

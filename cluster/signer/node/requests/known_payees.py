@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.payee_names import added_payees
@@ -18,6 +19,17 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.listed_payees import ListedPayees
 from cluster.signer.node.requests.paid_payees import PaidPayees, ReplacedPayments
 from taproot import is_lightning_payee
+
+
+@dataclass(frozen=True, slots=True)
+class _Removed:
+    """The payees that were removed for a wallet."""
+
+    judge: Judge
+    wallet_id: bytes
+
+    def __contains__(self, payee: object) -> bool:
+        return isinstance(payee, bytes) and bool(self.judge.removed_payees(self.wallet_id, [payee]))
 
 
 class KnownPayees:
@@ -37,11 +49,12 @@ class KnownPayees:
 
     def knowledge(self, subject: Subject) -> Knowledge:
         """Return what this node knows before a request. Nothing in the request adds to it."""
-        history = self._paid.history(subject)
+        removed = _Removed(self._judge, subject.wallet.wallet_id)
+        history = self._paid.history(subject, removed)
         return Knowledge(
             network=subject.spend.network,
             wallets=our_wallets(self._wallets.values(), self._roster, self._judge.suspensions.keys),
-            removed=self._judge.removed_payees(subject),
+            removed=removed,
             listed=self.listed(subject.wallet),
             contacts=NOBODY,
             history=history,

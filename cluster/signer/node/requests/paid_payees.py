@@ -6,7 +6,7 @@ A thief can cause a payment that asks nobody, and can request one that is then s
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import batched, chain, groupby, islice
 
 from msgspec.structs import replace
@@ -48,10 +48,10 @@ class PaidPayees:
             self._unmarked.clear()
             self._recent.clear()
 
-    def history(self, subject: Subject) -> PaidHistory:
+    def history(self, subject: Subject, removed: Container[bytes]) -> PaidHistory:
         """Return the payments before a request. One with which it shares a coin is not mined, if this one can be."""
         rivals = self._spending(coins_in(subject.spend))
-        return PaidHistory(self, [self.records_of(rival.spend_id) for rival in rivals])
+        return PaidHistory(self, [self.records_of(rival.spend_id) for rival in rivals], removed)
 
     def note_signed(self, subject: Subject, turn: Turn, *, approved_as: Sequence[ClaimedName] | None) -> None:
         """Count a signed spend if a person has approved it, and no longer those that it replaces.
@@ -113,7 +113,7 @@ class PaidPayees:
         self._store(replace(records[0], at_ms=turn.now.wall_ms, rows=rows, is_undone=True), wallet_id, turn)
 
     def _store(self, whole: PayeesPaid, wallet_id: bytes, turn: Turn) -> None:
-        history, step = PaidHistory(self, ()), -1 if whole.is_undone else 1
+        history, step = PaidHistory(self, (), ()), -1 if whole.is_undone else 1
         rows = [replace(row, times=max(0, history.times(row.payee) + step)) for row in whole.rows]
         for number, part in enumerate(batched(rows, ROWS_PER_RECORD, strict=False)):
             turn.store(replace(whole, outpoints=() if number else whole.outpoints, rows=part), wallet_id)
@@ -122,8 +122,11 @@ class PaidPayees:
 class PaidHistory:
     """A node's `History` for one request. `rivals` has the records of each payment that is left out."""
 
-    def __init__(self, paid: PaidPayees, rivals: Sequence[Sequence[PayeesPaid]]) -> None:
+    def __init__(
+        self, paid: PaidPayees, rivals: Sequence[Sequence[PayeesPaid]], removed: Container[bytes]
+    ) -> None:
         self._paid = paid
+        self._removed = removed
         self._decoded: dict[bytes, PayeesPaid] = {}
         self._left_out = {records[0].spend_id for records in rivals}
         self._uncounted = Counter(payee for it in rivals for payee in {row.payee for row in _rows_in(it)})
@@ -165,7 +168,7 @@ class PaidHistory:
                 bearers = [
                     (row.payee, row.name) for row in _rows_in(records) if name_looks(row.name) == looks
                 ]
-                if any(self._is_known(payee) for payee, _ in bearers):
+                if any(self._is_known(payee) and payee not in self._removed for payee, _ in bearers):
                     standing = bearers
                     break
                 replaced = replaced or bearers

@@ -7,7 +7,7 @@ Its end of a proposal is stored, so an id serves once.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -109,12 +109,14 @@ class PayeeHandler(PayeeRule):
         consents = (it for it in self._node.board.on(StatementKind.CONSENT, dossier.id) if it.author == node)
         return min(consents, key=lambda it: it.id, default=None)
 
-    def removals_in(self, subject: Subject, witnesses: int = 2) -> dict[bytes, Dossier]:
-        """Return each payee of a request that was removed and is not listed again, with its latest removal."""
+    def removals_of(
+        self, wallet_id: bytes, payees: Iterable[bytes], witnesses: int = 2
+    ) -> dict[bytes, Dossier]:
+        """Return each payee that was removed for a wallet and is not listed again, with its latest removal."""
         if not self.book.has_removals:
             return {}
         wallets = self._node.judge.profiles.wallets
-        placeholders = {wallet_id: NamedWallet(wallet_id).placeholder for wallet_id in wallets.wallets}
+        placeholders = {key: NamedWallet(key).placeholder for key in wallets.wallets}
         removed_wallets = {
             key: script for key, script in placeholders.items() if self.book.removals_of([script])
         }
@@ -126,16 +128,17 @@ class PayeeHandler(PayeeRule):
             ]
 
         return {
-            output.payee: removal
-            for output in paid_outputs(subject.spend)
-            for script in listed_as(output.payee)
+            payee: removal
+            for payee in payees
+            for script in listed_as(payee)
             for removal in self.book.removals_of([script])
-            if self._removals.stands(removal, subject.wallet.wallet_id, script, witnesses)
+            if self._removals.stands(removal, wallet_id, script, witnesses)
         }
 
     def removed_among(self, subject: Subject) -> PayeeRemoved | None:
-        """Describe the first of `removals_in`. One other node's word is enough to warn."""
-        removals = self.removals_in(subject, witnesses=1)
+        """Describe the first of a request's payees that was removed. One other node's word is enough to warn."""
+        payees = [output.payee for output in paid_outputs(subject.spend)]
+        removals = self.removals_of(subject.wallet.wallet_id, payees, witnesses=1)
         for output in (it for it in paid_outputs(subject.spend) if it.payee in removals):
             removal = removals[output.payee]
             at_s = min(removal.made_at_ms // 1000, MAX_TOLD_SECONDS)
