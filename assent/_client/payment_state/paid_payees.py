@@ -58,6 +58,10 @@ _QUEUED = """
 SELECT s.rowid, number, body, stop IS NULL, is_paid FROM stale_payment s CROSS JOIN payment_record USING (id) LIMIT ?
 """
 
+_IS_LONG = """
+SELECT 1 WHERE (SELECT max(rowid) FROM stale_payment) - (SELECT min(rowid) FROM stale_payment) >= ?
+"""
+
 _WALLET_PAID = """
 INSERT INTO paid_wallet VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET number = ?3, payee = ?4 WHERE number < ?3
 """
@@ -74,7 +78,7 @@ def index_queued_payments(book: WalletDb) -> None:
 
 def index_backlog(db: Connection, book: WalletDb) -> None:
     """Index some payments if many are queued, so that no draft has to index the work of months."""
-    if db.execute("SELECT 1 FROM stale_payment LIMIT 1 OFFSET ?", (_AT_ONCE,)).fetchone():
+    if db.execute(_IS_LONG, (_AT_ONCE,)).fetchone():
         _index_some(db, book)
 
 

@@ -187,8 +187,10 @@ def _read_payments(
 
 
 def _known_payees(wallet: SyncedWallet, outputs: Sequence[OutputInfo]) -> _Known:
+    addresses = [output.address for output in outputs if output.address and output.address.isalnum()]
+    if not addresses:
+        return {}
     names, network = KnownNames(wallet), wallet.book.wallet.network
-    addresses = (output.address for output in outputs if output.address and output.address.isalnum())
     return {address: names.of(address_to_script(address, network)) for address in addresses}
 
 
