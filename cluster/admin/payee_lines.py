@@ -6,8 +6,6 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from msgspec import structs
-
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.protocol.messages.payee_facts import PayeeStatus
@@ -70,12 +68,18 @@ def payment_lines(
 
 def closing_lines(payments: Sequence[Payment], source: str = REQUESTER) -> list[str]:
     """Repeat a batch's worst row, for the end of a screen whose beginning may scroll away."""
-    changed = changed_first(payments)
-    if len(payments) <= MAX_UNSUMMED or not changed or changed[0].attention < Attention.NAME:
+    serious = [payment for payment in changed_first(payments) if payment.attention >= Attention.NAME]
+    if len(payments) <= MAX_UNSUMMED or not serious:
         return []
-    worst = changed[0]
-    *_, warning = filter(is_warning, payee_lines(structs.replace(worst, is_unusual=False), source))
-    return [f"CHECK above all: {sats(worst.amount_sats)} to {worst.to}", f"  {warning}"]
+    worst, *others = serious
+    lines = [f"CHECK above all: {sats(worst.amount_sats)} to {worst.to}"]
+    lines += [
+        f"  {line}" for line in payee_lines(worst, source) if is_warning(line) and not line.startswith("NEW")
+    ]
+    if others:
+        total = sats(sum(payment.amount_sats for payment in others))
+        lines.append(f"CHECK also {len(others):,} more with such a warning, for {total}, listed above")
+    return lines
 
 
 def payee_lines(payment: Payment, source: str = REQUESTER) -> Iterator[str]:

@@ -11,6 +11,7 @@ from worlds.suppliers import ACME, Proposing
 
 import assent
 from assent.ui.dashboard import Dashboard
+from cluster.errors import PeerError
 from taproot import CHANGE, Network, address_to_script
 
 FROM = ("--wallet", "savings", "--fee", "2sat/vB")
@@ -42,6 +43,7 @@ def test_a_wallet_is_paid_at_a_change_address_and_a_repeat_pays_nothing(both):
     assert paid(keyed) != paid(first)
     assert both("balance", "--wallet", "hot")["available_sats"] == 18_000
     assert both("pay", "--batch", "refill.csv", "--key", "may", *FROM)["outcome"] == "already_paid"
+    assert both("pay", "hot", "9_000sat", *FROM)["outcome"] == "already_paid"
 
     with assent.Wallet.open("client", name="savings") as wallet:
         wallet.export(file := io.StringIO(newline=""))
@@ -113,3 +115,12 @@ def test_no_listed_name_holds_up_a_move(solo):
     solo.earn(900_000)
     list_payee(solo, ACME, "wallet savings 2")
     assert solo("wallet", "move", "--fee", "2sat/vB")["done"]
+
+
+def test_without_the_listed_names_only_the_prefix_pays_a_wallet(both, monkeypatch):
+    def unreachable(*_):
+        raise PeerError("no coordinator")
+
+    monkeypatch.setattr("assent.cli.money.paying.learn_from_cluster", unreachable)
+    assert both("pay", "hot", "9_000sat", *FROM, fails=2)["error"]["code"] == "ambiguous-payee"
+    assert both("pay", "wallet:hot", "9_000sat", *FROM)["outcome"] == "paid"

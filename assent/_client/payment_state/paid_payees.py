@@ -97,8 +97,9 @@ def _index_some(db: Connection, book: WalletDb) -> None:
         record = decode(body, PaymentRecord)
         if record.kind not in (PaymentKind.PAY, PaymentKind.SWEEP) or Payment(record).is_funding:
             continue
-        for output in record.outputs:
-            if output.name.startswith(WALLET) and record.origin is Origin.TERMINAL:
+        is_keyless = record.origin is Origin.TERMINAL and not record.key  # a key finds its payment itself
+        for output in record.outputs if is_keyless else ():
+            if output.name.startswith(WALLET):
                 db.execute(_WALLET_PAID, (output.name, output.sats, number, output.script))
         # A member of a batch has no attempts, so only the batch counts.
         query = "SELECT verdicts FROM payment_attempt WHERE payment = ? AND (was_broadcast OR ?)"

@@ -129,11 +129,16 @@ def read_with_names[T](call: Call, command: PaymentCommand, read: Callable[[], T
     charter, labels = wallet.known.wallet.charter, wallet.labels
     if any(map(labels.addresses_named, typed)):
         ask_own_node(datadir, charter, labels)  # a name may have passed from a removed payee to a new one
-    if not set(typed).isdisjoint(OwnWallets(wallet, None).names()) and not ask_own_node(
-        datadir, charter, labels
-    ):
-        with suppress(PeerError, UsageError):  # a listed payee may have that wallet's name
+    wallets = sorted(set(typed).intersection(OwnWallets(wallet, None).names()))
+    if wallets and not ask_own_node(datadir, charter, labels):
+        try:
             learn_from_cluster(command.unlock(), charter, labels)
+        except (PeerError, UsageError) as error:
+            raise UsageError(
+                f"cannot learn whether a listed payee is called {wallets[0]} too ({error}); "
+                f"to pay the wallet, write wallet:{wallets[0]}",
+                code="ambiguous-payee",
+            ) from None
     return with_learned_names(
         read,
         typed,

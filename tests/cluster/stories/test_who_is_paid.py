@@ -20,6 +20,7 @@ from worlds.policed import PolicedWorld
 from worlds.suppliers import COMPANY, DAY_MS, SupplierWorld
 from worlds.twins import unlike
 
+from cluster.admin.payee_lines import closing_lines
 from cluster.admin.request_details import payments_at_node
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.payee_facts import ClaimedName
@@ -380,3 +381,26 @@ def test_disallowing_a_thief_who_was_paid_gives_the_name_back(company):
     assert not shown(company, "cara", BEN, "Ben").attention
     assert shown(company, "cara", THIEF, "Ben").namesake.to == BEN
     assert shown(company, "cara", forged, "Ben").status == "removed"
+
+
+def test_a_cancelled_payment_gives_no_known_address_another_s_name(company):
+    pay(company, (BEN, LARGE_SATS, "Ben"), (THIEF, LARGE_SATS, "Mallory"))
+    pay(company, (THIEF, LARGE_SATS, "Ben"), coin="a")
+    own = company.wallet.public.address(WalletPath(1, 1))
+    assert is_signed(company, ask(company, (own, LARGE_SATS, ""), coin="a", fee_sats=5_000))
+    assert shown(company, "cara", THIEF, "Ben").namesake.to == BEN
+
+
+def test_a_bump_that_asks_nobody_keeps_the_approved_name():
+    world = SupplierWorld(ANYONE)
+    pay(world, (BEN, LARGE_SATS, "Ben"), coin="a")
+    assert is_signed(world, ask(world, (BEN, 50_000, "Mallory"), coin="a", fee_sats=5_000))
+    assert shown(world, "cara", THIEF, "Ben").namesake.status == "paid"
+    assert shown(world, "cara", THIEF, "Mallory").namesake is None
+
+
+def test_the_closing_lines_count_the_other_serious_rows(company):
+    pay(company, *STAFF)
+    view = ask(company, (look_alike(ACME), 600, ""), (THIEF, *STAFF[0][1:]), *STAFF[1:])
+    first, warning, more = closing_lines(list(seen(company, "cara", view).values()))
+    assert (look_alike(ACME) in first, "LOOK-ALIKE" in warning, "20_000_000sat" in more) == (True, True, True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from functools import partial
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.payee_names import added_payees
@@ -21,15 +21,17 @@ from cluster.signer.node.requests.paid_payees import PaidPayees, ReplacedPayment
 from taproot import is_lightning_payee
 
 
-@dataclass(frozen=True, slots=True)
 class _Removed:
-    """The payees that were removed for a wallet."""
+    """The payees that were removed for a request's wallet. The request's own are looked up together."""
 
-    judge: Judge
-    wallet_id: bytes
+    def __init__(self, judge: Judge, subject: Subject) -> None:
+        self._among = partial(judge.removed_payees, subject.wallet.wallet_id)
+        self._paid = {output.payee for output in subject.spend.outputs_to_others}
+        self._removed = self._among(list(self._paid))
 
     def __contains__(self, payee: object) -> bool:
-        return isinstance(payee, bytes) and bool(self.judge.removed_payees(self.wallet_id, [payee]))
+        assert isinstance(payee, bytes)
+        return payee in (self._removed if payee in self._paid else self._among([payee]))
 
 
 class KnownPayees:
@@ -49,7 +51,7 @@ class KnownPayees:
 
     def knowledge(self, subject: Subject) -> Knowledge:
         """Return what this node knows before a request. Nothing in the request adds to it."""
-        removed = _Removed(self._judge, subject.wallet.wallet_id)
+        removed = _Removed(self._judge, subject)
         history = self._paid.history(subject, removed)
         return Knowledge(
             network=subject.spend.network,

@@ -50,7 +50,7 @@ class PaidPayees:
 
     def history(self, subject: Subject, removed: Container[bytes]) -> PaidHistory:
         """Return the payments before a request. One with which it shares a coin is not mined, if this one can be."""
-        rivals = self._spending(coins_in(subject.spend))
+        rivals = self.spending(coins_in(subject.spend))
         return PaidHistory(self, [self.records_of(rival.spend_id) for rival in rivals], removed)
 
     def note_signed(self, subject: Subject, turn: Turn, *, approved_as: Sequence[ClaimedName] | None) -> None:
@@ -61,7 +61,7 @@ class PaidPayees:
         """
         is_approved = approved_as is not None
         coins = coins_in(subject.spend)
-        rivals = [self.records_of(rival.spend_id) for rival in self._spending(coins)]
+        rivals = [self.records_of(rival.spend_id) for rival in self.spending(coins)]
         if not rivals and not is_approved:
             return
         rows = _rows_of(subject, approved_as or ())
@@ -81,7 +81,7 @@ class PaidPayees:
 
     def note_stopped(self, coins: Iterable[Coin], wallet_id: bytes, turn: Turn) -> None:
         """No longer count the payments that use these coins."""
-        for rival in self._spending(coins):
+        for rival in self.spending(coins):
             self._undo(self.records_of(rival.spend_id), wallet_id, turn)
 
     def find(self, mark: bytes, decoded: dict[bytes, PayeesPaid] | None = None) -> Iterator[PayeesPaid]:
@@ -104,7 +104,8 @@ class PaidPayees:
                 break
         return records[::-1]
 
-    def _spending(self, coins: Iterable[Coin]) -> list[PayeesPaid]:
+    def spending(self, coins: Iterable[Coin]) -> list[PayeesPaid]:
+        """Return the first record of each payment that counts and uses one of these coins."""
         heads = (entry for coin in coins for entry in _standing(self.find(paid_coin_mark(*coin))))
         return list({entry.spend_id: entry for entry in heads}.values())
 
@@ -131,7 +132,7 @@ class PaidHistory:
         self._left_out = {records[0].spend_id for records in rivals}
         self._uncounted = Counter(payee for it in rivals for payee in {row.payee for row in _rows_in(it)})
         self._named: dict[str, tuple[_Bearers, _Bearers]] = {}
-        self._known: set[bytes] = set()
+        self._counted: set[bytes] = set()
         self._unknown_looks: set[str] = set()
 
     def times(self, payee: bytes) -> int:
@@ -146,7 +147,7 @@ class PaidHistory:
             row = next(row for row in entry.rows if row.payee == payee)
             times = max(1, row.times - self._uncounted[payee]) if times is None else times
             if not entry.is_undone and entry.spend_id not in skipped:
-                self._known.add(payee)
+                self._counted.add(entry.spend_id)
                 yield EarlierPayment(entry.at_ms // 1000, row.sats, times)
             skipped.add(entry.spend_id)
 
@@ -164,19 +165,24 @@ class PaidHistory:
         if looks not in self._named:
             standing, replaced = _Bearers(), _Bearers()
             payments = groupby(self._find(Known.NAME, looks.encode()), key=lambda entry: entry.spend_id)
-            for _, records in islice(payments, _MAX_REPLACED):
-                bearers = [
-                    (row.payee, row.name) for row in _rows_in(records) if name_looks(row.name) == looks
-                ]
-                if any(self._is_known(payee) and payee not in self._removed for payee, _ in bearers):
+            for spend_id, records in islice(payments, _MAX_REPLACED):
+                rows = (row for row in _rows_in(records) if name_looks(row.name) == looks)
+                bearers = [(row.payee, row.name) for row in rows if row.payee not in self._removed]
+                if bearers and self._still_pays(spend_id, {payee for payee, _ in bearers}):
                     standing = bearers
                     break
                 replaced = replaced or bearers
             self._named[looks] = standing, replaced
         return self._named[looks]
 
-    def _is_known(self, payee: bytes) -> bool:
-        return payee in self._known or next(self.payments_to(payee), None) is not None
+    def _still_pays(self, spend_id: bytes, payees: set[bytes]) -> bool:
+        """Return True if a payment still counts, or a fee bump that took over one of these payees does."""
+        if spend_id in self._counted:
+            return True
+        heads = self._paid.spending(self._paid.records_of(spend_id)[0].outpoints)
+        counted = [head.spend_id for head in heads if head.spend_id not in self._left_out]
+        taken_over = (row for key in counted for row in _rows_in(self._paid.records_of(key)) if not row.name)
+        return spend_id in counted or any(row.payee in payees for row in taken_over)
 
     def looking_like(self, part: str) -> Iterator[PayeesPaid]:
         """Yield the records in which an address has one of the `address_looks`, newest first."""
