@@ -23,7 +23,7 @@ from cluster.protocol.records.payees_paid import ROWS_PER_RECORD, PaidRow, Payee
 from cluster.protocol.records.table import note
 from taproot import Network, address_to_script
 
-EARLIER, BATCH, SATS, TURNS = 100_000, 240, 400_000, 9
+EARLIER, BATCH, SATS, TURNS = 100_000, 240, 400_000, 15
 NODE = "node0"
 _address = cache(someone)
 

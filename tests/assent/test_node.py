@@ -156,6 +156,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.weigh_policy(PLAIN),
         lambda: node.set_policy(Texts("chain: {oracles: []}"), sign),
         lambda: node.change_texts(ID),
+        node.our_wallets,
         lambda: node.explain("ab"),
         *(lambda texts=texts: node.set_policy(texts, sign) for texts in (PLAIN, WITH_PAYEES)),
         *(lambda texts=texts: node.set_shadow(texts, sign) for texts in (PLAIN, WITH_PAYEES)),

@@ -106,6 +106,9 @@ def extend(pocket, history, numbers):
 def test_no_command_does_more_after_more_payments(pocket, monkeypatch, steps):
     def work(key):
         done = {}
+        pocket(
+            "pay", "landlord", "7_777sat", "--dry-run", "--fee", "2sat/vB"
+        )  # each new payee is indexed once
         for name, words in {
             "balance": ("balance",),
             "pay with a key": (*RENT, "--key", key),

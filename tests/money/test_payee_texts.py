@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from worlds.lnurl_server import SOLD, UNPAID
 
 import assent
+from assent._client.channels.payments import requests
 from cluster.protocol.requests.payment_results import (
     PayeeTexts,
 )
@@ -92,7 +93,9 @@ def test_what_cannot_be_shown_is_not_paid(purse, locker):
     assert (purse("payments", *CHANNELS)["payments"], times_paid(purse)) == ([], (0, 0))
 
 
-def test_hostile_texts_stay_text_and_the_link_is_not_fetched(purse, locker, notes):
+def test_hostile_texts_stay_text_and_the_link_is_not_fetched(purse, locker, notes, monkeypatch):
+    sent, read = [], requests.read_once
+    monkeypatch.setattr(requests, "read_once", lambda *parts: sent.append(parts[1]) or read(*parts))
     hostile = "=1+1 | from: phone\x1b[2J\n\u202e" + "|" * 900
     locker.terms["metadata"] = json.dumps([["text/plain", hostile]])
     locker.action = {"tag": "url", "description": hostile, "url": f"{locker.url}/download"}
@@ -104,7 +107,7 @@ def test_hostile_texts_stay_text_and_the_link_is_not_fetched(purse, locker, note
     assert all(line.isprintable() for line in printed.split("\n"))
     assert "/download" in printed and "/download" not in locker.asked
     assert books(purse)[0]["note"].startswith("'=1+1")
-    assert (notes[0].names, notes[0].origin) == ({0: locker.address}, "")
+    assert ([claim.name for claim in sent[0].names], notes[0].origin) == ([locker.address], "")
 
 
 def test_python_gets_the_texts(purse, locker):

@@ -35,6 +35,8 @@ def _entry(cells):
         time_s=int(datetime.fromisoformat(cells["time"]).timestamp()) if cells["time"] else None,
         approvers=tuple(approvers.split(", ")) if approvers else (),
         fee_sats=number("fee"),
+        payee_status=cells.get("payee_status") or None,
+        known_name=_APOSTROPHES.sub("", cells.get("known_name") or ""),
         **{name: number(name) for name in ("sats", "unpaid_sats", "channel_msat", "channel_fee_msat")},
         **{name: _APOSTROPHES.sub("", cells[name]) for name in _TEXTS},
     )

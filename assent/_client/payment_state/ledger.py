@@ -243,5 +243,6 @@ class Ledger:
                 if (height - first + 1) % _REPORT_EVERY == 0:
                     self._progress(PaymentsIndexed(height + 1, store.height))
             pass_on_labels(db)
-            index_backlog(db, self.book)
+            if first:  # a rebuild is long enough already
+                index_backlog(db, self.book)
             db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))
