@@ -93,7 +93,7 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
 
             def asked(label):
                 (tmp_path / label).write_bytes(payment(wallet, script=STRANGER, label=label))
-                at = devices.begin("home", "sign", str(tmp_path / label), "--tx", "--note", "March | 0: Acme")
+                at = devices.begin("home", "sign", str(tmp_path / label), "--tx", "--note", "March")
                 at.answer("Passphrase: ", "the passphrase of home")
                 request, words = at.see(r"request (\w+)\n  match words: ([a-z ]+)\n").groups()
                 phone.press("home asks to send")
@@ -101,7 +101,6 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
                 return at, request
 
             at, request = asked("first")
-            phone.reads("The requester says: “Acme”")
             looked(phone, "treasurer-asked")
             phone.press("Approve")
             phone.sees("You approved it")

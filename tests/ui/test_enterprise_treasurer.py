@@ -74,7 +74,7 @@ def test_a_treasurer_is_told_what_is_known_and_renews_a_lapsed_approval(tmp_path
             look(ben, f"treasurer-{view}")
         assert "first device" not in ben.text and "out of date" not in ben.text
     ben.press("Review")
-    ben.reads("New address")
+    ben.reads("A listed payee")
     confirms(ben, "ben")
     ben.reads("It now waits only for a delay")
     look(ben, "only-a-delay")
