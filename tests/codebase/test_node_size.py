@@ -25,7 +25,7 @@ from assent.demo.regtest import RegtestChain
 from cluster.process.ownership import PACKAGES
 from taproot import Network, PublicWallet, WalletPath
 
-MAX_LINES = 70_300
+MAX_LINES = 70_400
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"

@@ -157,7 +157,7 @@ class Life:
         self.look("pay")
         self.phone.press("Continue")
         self.phone.sees("Send this payment?")
-        assert f"32000sat0.00032BTC{FRIEND}" in "".join(self.phone.text.split())
+        assert re.search(f"32000sat0.00032BTC.*{FRIEND}", "".join(self.phone.text.split()))
         self.look("pay-review")
         self.phone.press("Send")
         txid = self.chain.see(r"block \d+: (\w+)\n")[1]

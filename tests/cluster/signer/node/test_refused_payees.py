@@ -158,7 +158,7 @@ def test_an_air_gapped_signer_that_never_saw_the_rejection_is_warned():
         world.says(name, again.subject.request_id, True)
     world.run(ms=3_000)
     keeper, screen = world.keepers["node2"], []
-    output = SimpleNamespace(talk=lambda text, *level: screen.append(text))
+    output = SimpleNamespace(talk=lambda text, *level: screen.append(text), verbose=False)
     party = SimpleNamespace(need_roster=lambda: world.roster)
     keeper.shown = lambda *shown: OwnerPrompts(output, AirGappedSigner(party, keeper.visit.premises)).shown(
         *shown

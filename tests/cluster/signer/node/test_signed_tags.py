@@ -78,7 +78,7 @@ def test_a_tag_is_free_after_90_days(world):
 def test_a_coordinator_cannot_strip_the_tags(world):
     request = world.first.request
     header, body = msgpack.decode(request.letter)
-    for stripped in (body[:-1], [*body[:-1], None]):
+    for stripped in (body[:-2], [*body[:-2], None, body[-1]]):
         with pytest.raises(BadMessage) as refused:
             open_inner(SignedMessage(encode([header, stripped]), request.signature), Kind.REQUEST)
         assert refused.value.code == "letter-signature"
