@@ -62,7 +62,7 @@ class Link:
             self._last_left_some &= bool(self.backlog.unconfirmed)
         self._digested = None
         self.backlog.confirm(answer.confirmed)
-        for key in self._offered.intersection(answer.wanted):
+        for key in sorted(self._offered.intersection(answer.wanted)):
             self._offered.remove(key)
             self._wanted.add(key)
             self.backlog.queue(key)
@@ -117,7 +117,7 @@ class Link:
         )
 
     def _requeue(self) -> None:
-        for key in (*self._offered, *self._sent):
+        for key in (*sorted(self._offered), *sorted(self._sent)):  # a replay must send the same bytes
             self.backlog.queue(key)
         self._offered.clear()
         self._sent.clear()
