@@ -33,7 +33,7 @@ _HINTS = {
     "move-differs": "--start-over chooses another successor",
     "named-in-paid-link": "only if it was not, add --ignore-link",
     "no-datadir": "--datadir chooses another directory",
-    "metrics-need-tls": "give --certificate, --key and --token-file, or listen on 127.0.0.1",
+    "metrics-need-tls": "give --certificate and --key, or listen on 127.0.0.1",
     "no-payee": "give PAYEE AMOUNT, --batch FILE, or --all PAYEE",
     "no-provider": "give --provider URL, which is saved for later payments",
     "no-route": _SWAP,

@@ -41,7 +41,10 @@ _with_roles = click.option(
 @click.option("--certificate", type=_FILE, help="Use TLS with this certificate (PEM).")
 @click.option("--key", type=_FILE, help="The certificate's private key (PEM).")
 @click.option(
-    "--token-file", type=_FILE, help="Require this file's bearer token for /metrics. It must have mode 600."
+    "--token-file",
+    type=_FILE,
+    help="The file with the bearer token for /metrics, with mode 600 (default: metrics.token in the data directory, "
+    "made at the first start).",
 )
 def metrics(
     call: Call,
@@ -56,23 +59,30 @@ def metrics(
     """Serve this device's Prometheus metrics at /metrics and its health at /healthz, until Ctrl-C or SIGTERM.
 
     It covers the node, the coordinator and the wallet service, and needs no passphrase. The metrics show balances, so
-    an address other than loopback needs --certificate, --key and --token-file. See `assent pages monitor`.
+    they need a bearer token, and an address other than loopback needs --certificate and --key.
+    See `assent pages monitor`.
 
     \b
     Examples:
       assent metrics
       assent metrics --once
     """
-    parties, needs_service = _parties(call, roles), Role.SERVICE in roles
+    datadir = _datadir(call)
+    parties = device_parties(datadir, roles)
+    needs_service = Role.SERVICE in roles
     if once:
         text = metrics_text(parties, needs_service=needs_service).decode()
         call.output.give({"metrics": text}, text.removesuffix("\n"))
         return
-    from assent._device.monitoring.server import read_endpoint, serve_metrics
+    from assent._device.monitoring.server import own_token_file, read_endpoint, serve_metrics
+
+    token_file = token_file or own_token_file(datadir)
 
     def report_ready(url: str) -> None:
-        call.output.talk(f"serving {url} and /healthz; Ctrl-C stops it")
-        call.output.give({"ready": True, "url": url}, "")
+        call.output.talk(
+            f"serving {url} with the bearer token in {token_file}, and /healthz; Ctrl-C stops it"
+        )
+        call.output.give({"ready": True, "url": url, "token_file": str(token_file)}, "")
 
     endpoint = read_endpoint(listen, certificate, key, token_file)
     serve_metrics(parties, endpoint, report_ready, needs_service=needs_service)
@@ -93,7 +103,8 @@ def health_command(call: Call, *, roles: tuple[Role, ...]) -> None:
       assent health
       assent health --role node --json
     """
-    result = health(_parties(call, roles), needs_service=Role.SERVICE in roles, with_names=True)
+    parties = device_parties(_datadir(call), roles)
+    result = health(parties, needs_service=Role.SERVICE in roles, with_names=True)
     rows = [f"{reason.role or 'device'}: {reason.text} ({reason.code})" for reason in result.reasons]
     rows = [call.output.styled(row, Level.WARNING) for row in rows] or ["healthy"]
     rows += (call.output.styled(line, Level.WARNING) for line in result.other_releases)
@@ -104,5 +115,5 @@ def health_command(call: Call, *, roles: tuple[Role, ...]) -> None:
         raise click.exceptions.Exit(StateError.exit_code)
 
 
-def _parties(call: Call, roles: tuple[Role, ...]) -> list[DataDir]:
-    return device_parties(find_lone_oracle(call.datadir, call.network) or call.locate(), roles)
+def _datadir(call: Call) -> DataDir:
+    return find_lone_oracle(call.datadir, call.network) or call.locate()

@@ -6,8 +6,9 @@ global:
 rule_files: [alerts.yml]
 
 scrape_configs:
-  # `assent metrics` on this machine.
+  # `assent metrics` on this machine. It names the file with its token when it starts; copy that file here.
   - job_name: assent
+    authorization: {credentials_file: metrics.token}
     static_configs:
       - targets: ["127.0.0.1:8734"]
 
@@ -17,10 +18,10 @@ scrape_configs:
     static_configs:
       - targets: ["127.0.0.1:8733"]
 
-  # `assent metrics --listen ... --certificate ... --key ... --token-file ...` on other machines.
+  # `assent metrics --listen ... --certificate ... --key ... --token-file ...` on other machines, all with one token.
   - job_name: assent-remote
     scheme: https
-    authorization: {credentials_file: metrics.token}
+    authorization: {credentials_file: remote.token}
     tls_config: {ca_file: ca.pem}
     static_configs:
       - targets: ["node1.example:8734", "node2.example:8734"]

@@ -115,7 +115,8 @@ def watched(cluster: ServedCluster, node, tmp_path_factory: pytest.TempPathFacto
     wallet = ServedWallet(cluster, "main", str(cluster.make_wallet("main", 2)["wallet_id"]), node)
     wallet.fund(5_000_000, 5_000_000, 5_000_000)
     keys = unseal_seed(cluster.client, PASSPHRASE.encode()).keys("regtest")
-    tokens = [new_token(cluster.client, keys, "metrics"), secrets.token_hex(16)]
+    tokens = [new_token(cluster.client, keys, "metrics"), secrets.token_hex(16), secrets.token_hex(16)]
+    write_private(folder / "metrics.token", tokens[2].encode())
     write_private(folder / "service.token", tokens[0].encode())
     with ExitStack() as stack:
         # The webhook's endpoint is the service's own API, which answers 404.
@@ -124,7 +125,8 @@ def watched(cluster: ServedCluster, node, tmp_path_factory: pytest.TempPathFacto
             service_file(cluster.client), yaml.safe_dump({"http": port, "webhooks": [webhook]}).encode()
         )
         cluster.run(CLIENT, "service", "run", "--background", "--log-format=json", passphrase=True).need()
-        exporters = [start_exporter(cluster, name, stack) for name in ("phone", COORDINATOR)]
+        shared = ("--token-file", str(folder / "metrics.token"))
+        exporters = [start_exporter(cluster, name, stack, *shared) for name in ("phone", COORDINATOR)]
         config = write_config(folder, {"assent": exporters, "assent-service": [f"127.0.0.1:{port}"]})
         prometheus = stack.enter_context(running_prometheus(config))
         payments = pay_three_times(wallet)

@@ -10,6 +10,7 @@ import asyncio
 import hmac
 import os
 import re
+import secrets
 import signal
 import socket
 import time
@@ -26,12 +27,13 @@ from assent._device.monitoring.checks import health
 from assent._device.monitoring.exposition import CONTENT_TYPE, metrics_text
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 from cluster.features.phone.gateway.server import Tls
+from cluster.io.presence import exists
 from cluster.io.state_store.config import is_loopback
 from cluster.io.storage.datadir import DataDir
-from cluster.io.storage.files import read_private
-from cluster.process.gateway_config import listening, loopback_address
+from cluster.io.storage.files import read_private, write_private
+from cluster.process.gateway_config import listening
 
-__all__ = ["MAX_CONNECTIONS", "Endpoint", "read_endpoint", "serve_metrics"]
+__all__ = ["MAX_CONNECTIONS", "Endpoint", "own_token_file", "read_endpoint", "serve_metrics"]
 
 MAX_CONNECTIONS = 64
 _MAX_HEAD_BYTES = 8192
@@ -43,38 +45,43 @@ _REUSE_S = 1.0
 
 _TOKEN = re.compile(rb"[!-~]{16,1024}")
 _REQUEST_LINE = re.compile(r"([A-Z]+) (/[^ ?]*)\S* HTTP/1\.[01]")
-_HOST = re.compile(r"\[([0-9a-fA-F:.]+)\](?::\d+)?|([A-Za-z0-9.-]+)(?::\d+)?")
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where to listen. `token` is the bearer token for `/metrics`, or empty if none is needed."""
+    """Where to listen. `token` is the bearer token for `/metrics`."""
 
     host: str
     port: int
-    tls: Tls | None = None
-    token: bytes = field(default=b"", repr=False)
+    tls: Tls | None
+    token: bytes = field(repr=False)
 
 
-def read_endpoint(
-    listen: str, certificate: Path | None, key: Path | None, token_file: Path | None
-) -> Endpoint:
+def read_endpoint(listen: str, certificate: Path | None, key: Path | None, token_file: Path) -> Endpoint:
     """Check the settings, and read the files that they name.
 
     Raises:
-        UsageError: the address is invalid, or is not loopback and lacks TLS or a token.
+        UsageError: the address is invalid, or is not loopback and lacks TLS.
         ConfigError, StateError: a file cannot be used.
     """
     host, port = listening(listen)
     if (certificate is None) != (key is None):
         raise UsageError("give both a TLS certificate and its key, or neither", code="invalid-certificate")
-    if not is_loopback(host) and (certificate is None or token_file is None):
+    if not is_loopback(host) and certificate is None:
         raise UsageError(
-            f"{listen} is not a loopback address, and the metrics show balances, so it needs TLS and a token",
+            f"{listen} is not a loopback address, and the metrics show balances, so it needs TLS",
             code="metrics-need-tls",
         )
     tls = None if certificate is None or key is None else Tls(certificate, key)
-    return Endpoint(host, port, tls, b"" if token_file is None else _read_token(token_file))
+    return Endpoint(host, port, tls, _read_token(token_file))
+
+
+def own_token_file(datadir: DataDir) -> Path:
+    """Return the data directory's token file, and make it if there is none. Raise StateError if that fails."""
+    file = datadir.metrics_token_file
+    if not exists(file):
+        write_private(file, f"{secrets.token_hex(32)}\n".encode(), replace=False)
+    return file
 
 
 def _read_token(file: Path) -> bytes:
@@ -247,17 +254,11 @@ class _Server:
 
     def _refusal(self, headers: dict[str, str]) -> _Response | None:
         """Return the response for a client that may not see the balances, or None if it may."""
-        if self._endpoint.token:
-            scheme, _, token = headers.get("authorization", "").partition(" ")
-            if scheme.lower() == "bearer" and hmac.compare_digest(token.encode(), self._endpoint.token):
-                return None
-            return _Response.error(
-                HTTPStatus.UNAUTHORIZED, "invalid-token", "send the token as a bearer token"
-            )
-        # A web page whose name resolves to loopback (DNS rebinding) could otherwise read the balances.
-        host = _HOST.fullmatch(headers.get("host", "localhost"))
-        if host is not None and loopback_address(host[1] or host[2]):
+        scheme, _, token = headers.get("authorization", "").partition(" ")
+        if scheme.lower() == "bearer" and hmac.compare_digest(token.encode(), self._endpoint.token):
             return None
         return _Response.error(
-            HTTPStatus.FORBIDDEN, "wrong-host", "without a token, ask 127.0.0.1 or localhost"
+            HTTPStatus.UNAUTHORIZED,
+            "invalid-token",
+            "send the bearer token from the file that `assent metrics` names when it starts",
         )

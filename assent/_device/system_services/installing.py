@@ -314,6 +314,8 @@ def _notes(
             f"the passphrase stays unencrypted in {options.passphrase_file}: root, any program of {_user()} and any "
             "copy of this disk can then use this device's keys; keep the file out of backups"
         )
+    if options.metrics_port is not None:
+        yield f"Prometheus needs the bearer token that the metrics' service writes to {datadir.metrics_token_file}"
     if os.geteuid() == 0:
         yield "the service will run as root, who owns the data directory; a user of its own is safer"
     if options.manager == "systemd" and not options.system:

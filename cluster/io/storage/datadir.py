@@ -148,6 +148,11 @@ class DataDir:
         return self.path / f"{name}.coins", self.path / f"{name}-headers.sqlite3"
 
     @property
+    def metrics_token_file(self) -> Path:
+        """The bearer token that `assent metrics` demands unless it is given another."""
+        return self.path / "metrics.token"
+
+    @property
     def shown_file(self) -> Path:
         """The file of request ids that an approver's device has displayed."""
         return self.path / "shown-ids"

@@ -16,6 +16,7 @@ import pytest
 from e2e.warm import Warm
 from worlds.certificates import certificate
 
+from assent._device.monitoring.checks import REASON_TEXTS, ReasonCode
 from assent._device.monitoring.server import MAX_CONNECTIONS, read_endpoint
 from assent._device.processes.program import program
 from assent.cli.commands import run
@@ -41,7 +42,9 @@ def serving(root: Path, *more: object) -> Iterator[int]:
     words = ["metrics", "--json", "--datadir", root / "a", "--listen", "127.0.0.1:0", *more]
     process = Warm([*program(), *map(str, words)], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
     try:
-        yield int(json.loads(process.stdout.readline())["url"].split(":")[2].removesuffix("/metrics"))
+        ready = json.loads(process.stdout.readline())
+        assert Path(ready["token_file"]).is_file()
+        yield int(ready["url"].split(":")[2].removesuffix("/metrics"))
     finally:
         process.send_signal(signal.SIGTERM)
         _, errors = process.communicate()
@@ -69,16 +72,16 @@ def fill_with_idle_connections(stack: ExitStack, port: int) -> list[socket.socke
 
 
 def test_it_answers_on_loopback_beside_idle_and_slow_connections(root: Path) -> None:
-    with ExitStack() as stack, serving(root) as port:
+    with ExitStack() as stack, serving(root, "--token-file", root / "token") as port:
         idle = fill_with_idle_connections(stack, port)
         idle[-1].sendall(b"GET /metr")
         connection = HTTPConnection("127.0.0.1", port, timeout=8)
-        status, text = ask(connection, "/metrics")
+        status, text = ask(connection, "/metrics", Authorization=f"Bearer {TOKEN}")
         assert (status, b'assent_up{name="a",role="node"} 0.0' in text) == (200, True)
         assert all(map(is_closed, idle[:5]))
         status, text = ask(connection, "/healthz?probe")
         assert (status, json.loads(text)["reasons"][0]["code"]) == (503, "not-running")
-        assert ask(connection, "/metrics", "HEAD") == (200, b"")
+        assert ask(connection, "/metrics", "HEAD", Authorization=f"Bearer {TOKEN}") == (200, b"")
         refusals = [
             ask(connection, "/"),
             ask(connection, "/metrics", "DELETE"),
@@ -89,10 +92,27 @@ def test_it_answers_on_loopback_beside_idle_and_slow_connections(root: Path) -> 
             *(
                 (404, "not-found"),
                 (405, "method-not-allowed"),
-                (403, "wrong-host"),
+                (401, "invalid-token"),
                 (400, "malformed-request"),
             ),
         ]
+
+
+def test_without_a_token_file_it_makes_one_and_keeps_it(root: Path) -> None:
+    file = root / "a" / "regtest" / "metrics.token"
+    with serving(root):
+        token = file.read_text().strip()
+    assert (file.stat().st_mode & 0o777, len(token)) == (0o600, 64)
+    with serving(root) as port:
+        connection = HTTPConnection("127.0.0.1", port, timeout=8)
+        assert ask(connection, "/metrics")[0] == 401
+        assert ask(connection, "/metrics", Authorization=f"Bearer {token}")[0] == 200
+        status, text = ask(connection, "/healthz")
+    health = json.loads(text)
+    assert (status, set(health)) == (503, {"ok", "reasons"})
+    assert health["reasons"] == [
+        {"code": "not-running", "role": "node", "text": REASON_TEXTS[ReasonCode.NOT_RUNNING]}
+    ]
 
 
 def test_with_tls_and_a_token_only_the_health_is_open(root: Path) -> None:
@@ -112,13 +132,12 @@ def test_with_tls_and_a_token_only_the_health_is_open(root: Path) -> None:
 @pytest.mark.parametrize(
     ("listen", "files", "code"),
     [
-        ("0.0.0.0:8734", (None, None, None), "metrics-need-tls"),
         ("0.0.0.0:8734", (None, None, "token"), "metrics-need-tls"),
-        ("[::]:8734", ("tls.pem", "tls.pem", None), "metrics-need-tls"),
-        ("127.0.0.1:8734", ("tls.pem", None, None), "invalid-certificate"),
-        ("127.0.0.1:8734", ("token", "token", None), "invalid-certificate"),
+        ("[::]:8734", (None, None, "token"), "metrics-need-tls"),
+        ("127.0.0.1:8734", ("tls.pem", None, "token"), "invalid-certificate"),
+        ("127.0.0.1:8734", ("token", "token", "token"), "invalid-certificate"),
         ("127.0.0.1:8734", (None, None, "a/regtest/config.yaml"), "invalid-token-file"),
-        ("node.example:8734", (None, None, None), "invalid-endpoint"),
+        ("node.example:8734", (None, None, "token"), "invalid-endpoint"),
     ],
 )
 def test_unsafe_settings_are_refused_before_anything_listens(
