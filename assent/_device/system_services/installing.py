@@ -48,6 +48,7 @@ RENEW_SERVICE = (
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}")
 _FIRST_UNPRIVILEGED_PORT = 1024
+_ENCRYPT_THE_DISK = "encrypt the disk and its backups with a passphrase or PIN"
 
 
 class InstallOptions(Struct, frozen=True, kw_only=True):
@@ -274,7 +275,9 @@ def _systemd_commands(
     if options.passphrase_file is None:
         credential = _credential(names[0], options)
         # Without a named key, systemd falls back in silence on a key that is on the same disk.
-        key = ["--with-key=host+tpm2"] if uses_tpm and options.system else []
+        # Before 258 it seals to PCR 7, which stops no thief and changes with Secure Boot's lists. No boot changes
+        # PCR 23. An empty list would say the same, but systemd 252 cannot decrypt what it seals with that.
+        key = ["--with-key=host+tpm2", "--tpm2-pcrs=23"] if uses_tpm and options.system else []
         encrypt = ["systemd-creds", "encrypt", *key, *scope, "--name", credential.name, "-", str(credential)]
         yield shlex.join(["install", "-d", "-m", "700", str(credential.parent)])
         yield f"systemd-ask-password -n | {shlex.join(encrypt)}"
@@ -297,22 +300,24 @@ def _notes(
     if uses_tpm and options.system:
         yield (
             "the passphrase will be sealed to this machine's TPM, so a copy of the disk cannot open this device's "
-            "keys, but root can; keep the passphrase, because a firmware change can lock the credential"
+            f"keys, but root or a thief of the whole machine can; {_ENCRYPT_THE_DISK}; keep the passphrase, because "
+            "clearing the TPM locks the credential; systemd's notice that the PCR policy is not enforced is expected"
         )
     elif uses_tpm:
         yield (
             "systemd will keep the passphrase encrypted, but whoever has this whole machine can decrypt it; only "
-            "--system makes sure that a copy of the disk is not enough"
+            "--system makes sure that a copy of the disk is not enough, and that no Secure Boot update locks the "
+            f"credential; {_ENCRYPT_THE_DISK}"
         )
     elif options.passphrase_file is None:
         yield (
             "systemd finds no usable TPM, so the key that encrypts the passphrase is on this disk: any copy of the "
-            "disk holds this device's keys, including a node's share; encrypt the disk and its backups"
+            f"disk holds this device's keys, including a node's share; {_ENCRYPT_THE_DISK}"
         )
     else:
         yield (
             f"the passphrase stays unencrypted in {options.passphrase_file}: root, any program of {_user()} and any "
-            "copy of this disk can then use this device's keys; keep the file out of backups"
+            f"copy of this disk can then use this device's keys; keep the file out of backups, and {_ENCRYPT_THE_DISK}"
         )
     if options.metrics_port is not None:
         yield f"Prometheus needs the bearer token that the metrics' service writes to {datadir.metrics_token_file}"

@@ -13,6 +13,8 @@ import pwd
 import re
 import shlex
 import shutil
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -369,7 +371,8 @@ def test_the_owner_is_told_whether_a_copy_of_the_disk_holds_the_share(
     pretend_tpm(monkeypatch, tmp_path, exit_code)
     plan = install("node", "--print", *scope)
     assert note in plan["notes"][0]
-    assert ("--with-key=host+tpm2" in plan["next_commands"][1]) == ("sealed" in note)
+    assert "encrypt the disk and its backups with a passphrase or PIN" in plan["notes"][0]
+    assert ("--with-key=host+tpm2 --tpm2-pcrs=23 " in plan["next_commands"][1]) == ("sealed" in note)
 
 
 @contextmanager
@@ -386,9 +389,19 @@ def simulated_tpm(folder: Path) -> Iterator[str]:
             process.terminate()
 
 
+def update_secure_boot(folder: Path) -> None:
+    """Change PCR 7 of the swtpm in `folder` with TPM2_PCR_Extend, as new lists of Secure Boot's keys do."""
+    empty_password = struct.pack(">IIHBH", 9, 0x40000009, 0, 0, 0)
+    body = struct.pack(">II", 0x182, 7) + empty_password + struct.pack(">IH", 1, 0x0B) + bytes(range(32))
+    with socket.socket(socket.AF_UNIX) as tpm:
+        tpm.connect(str(folder / "s"))
+        tpm.sendall(struct.pack(">HI", 0x8002, 6 + len(body)) + body)
+        assert tpm.recv(64)[6:10] == bytes(4)
+
+
 @pytest.mark.skipif(not (shutil.which("swtpm") and shutil.which("systemd-creds")), reason="needs swtpm")
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
-def test_the_sealed_passphrase_starts_the_node_and_does_not_open_beside_another_tpm(
+def test_the_sealed_passphrase_starts_the_node_after_an_update_but_not_beside_another_tpm(
     cluster, install: Install, tmp_path: Path, monkeypatch
 ) -> None:
     with monkeypatch.context() as patch:
@@ -402,6 +415,7 @@ def test_the_sealed_passphrase_starts_the_node_and_does_not_open_beside_another_
         decrypt = ["systemd-creds", "decrypt", credential, "-"]
         stolen = subprocess.run([*decrypt, other], capture_output=True, check=False)
         assert (stolen.returncode, stolen.stdout) == (1, b"")
+        update_secure_boot(tmp_path / "own")
         start = [cluster.folder / "assent", "node", "run", "--passphrase-fd", "0", "--datadir", node.root]
         with (
             subprocess.Popen([*decrypt, own], stdout=subprocess.PIPE) as source,
