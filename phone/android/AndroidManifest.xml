@@ -1,6 +1,8 @@
 <?xml version="1.0" encoding="utf-8"?>
 <!-- The build adds the version, and compares this file with phone/build/android/manifest.py. -->
 <manifest xmlns:android="http://schemas.android.com/apk/res/android" package="org.assent.phone">
+  <!-- Before raising the target: 35 draws under the system bars, 36 no longer calls onBackPressed, and 37 needs
+       the permission ACCESS_LOCAL_NETWORK, without which the tunnel silently times out. -->
   <uses-sdk android:minSdkVersion="31" android:targetSdkVersion="34"/>
 
   <uses-permission android:name="android.permission.ACCESS_NETWORK_STATE"/>

@@ -55,6 +55,11 @@ public class WindowTest extends App {
     }
 
     @Test
+    public void thePageIsMarkedAsSensitiveForAccessibilityServices() {
+        assertTrue(main.page.getFilterTouchesWhenObscured());
+    }
+
+    @Test
     public void noStorageIsBackedUpOrTransferred() throws Exception {
         assertEquals(0, main.getApplicationInfo().flags & ApplicationInfo.FLAG_ALLOW_BACKUP);
         Set<String> expected = new HashSet<>();

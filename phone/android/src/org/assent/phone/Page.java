@@ -38,6 +38,8 @@ final class Page extends WebView {
         Page page = new Page(main);
         page.setImportantForAutofill(IMPORTANT_FOR_AUTOFILL_NO_EXCLUDE_DESCENDANTS);
         page.setImportantForContentCapture(IMPORTANT_FOR_CONTENT_CAPTURE_NO_EXCLUDE_DESCENDANTS);
+        // From Android 16 on, this also hides the page from accessibility services that are no declared aid.
+        page.setFilterTouchesWhenObscured(true);
         configure(page.getSettings());
         page.setWebViewClient(new Loader(main, page.bridge, tunnel));
         page.setWebChromeClient(new Requests(main));
