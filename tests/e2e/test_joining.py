@@ -107,8 +107,8 @@ def test_the_doctor_names_what_is_left_to_do(synced_wallet: SyncedWallet) -> Non
     synced_wallet.wakes("home", "phone")
     done = devices.run("phone", "doctor", "--json")
     found = {one["code"]: one["do"] for one in json.loads(done.stdout)["found"]}
-    assert {"anchor-beside", "no-copy-outside", "one-machine"} <= set(found)
-    assert "no-rescue" in {one["code"] for one in json.loads(done.stdout)["reminders"]}
+    assert {"no-copy-outside", "one-machine"} <= set(found)
+    assert {"anchor-beside", "no-rescue"} <= {one["code"] for one in json.loads(done.stdout)["reminders"]}
     assert "single-loss" not in found
     assert "is the only coordinator" in done.stderr
     # The phone recognises home's policy once a heartbeat has brought its digest.

@@ -35,10 +35,10 @@ from assent._device.channels.checks import (
     renewal_problems,
 )
 from assent._device.checks import losses
+from assent._device.checks.anchor_checks import anchor_problems
 from assent._device.checks.checklist import Check, open_checks
 from assent._device.checks.leaf_checks import leaf_problems
 from assent._device.checks.policy_checks import copy_problems, rescue_problems
-from assent._device.directory.anchors import is_on_data_disk
 from assent._device.monitoring.readings import releases_at_service, stopped_parts
 from assent._device.phone.app_failure import OPEN_THE_PORT, app_failure
 from assent._device.policies.checks import policy_problems
@@ -61,7 +61,7 @@ from assent.node import Node
 from chain.source import ChainFault
 from cluster.admin.status_replies import Heads, NodeStatus
 from cluster.errors import ClusterError, ConfigError
-from cluster.io.presence import exists, is_dir
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.io.walletdb.backends import connect_backends
@@ -103,7 +103,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         return _receiver_problems(datadir, config, progress)
     problems: list[Problem] = []
     if config.role == "node":
-        problems += _check_anchor(datadir, config)
+        problems += anchor_problems(Node(datadir), config)
         problems += _check_node(Node(datadir), config, progress)
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
@@ -214,22 +214,6 @@ def _check_service_settings(client: DataDir) -> Iterator[Problem]:
     if needs_restart(client):
         text = f"{file} has changed since the wallet service started"
         yield Problem(ProblemCode.SERVICE_OUTDATED, text, RESTART_ADVICE)
-
-
-def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
-    fix = (
-        f"add `anchor: /media/key/{config.name}.anchor` (a file on another disk that stays attached) to "
-        f"{datadir.config_file}, then run `assent stop` and `assent run` while the other devices are online"
-    )
-    if not config.anchor:
-        text = "no guard file: after a restart this node signs nothing until its peers answer"
-        yield Problem(ProblemCode.NO_ANCHOR, text, fix)
-    elif not is_dir(Path(config.anchor).parent):
-        text = f"the disk that holds the guard file is missing: {config.anchor}"
-        yield Problem(ProblemCode.ANCHOR_MISSING, text, "attach and mount that disk")
-    elif is_on_data_disk(config.anchor, datadir):
-        text = "the guard file is on the same disk as the node's data, so it cannot detect an old copy of it"
-        yield Problem(ProblemCode.ANCHOR_ON_DATA_DISK, text, fix)
 
 
 def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Problem]:

@@ -107,7 +107,7 @@ def test_the_doctor_only_reminds_of_what_an_earlier_release_did_not_ask_for(make
         code, said = run(["doctor", "--json", *AT_NODE]), json.loads(capsys.readouterr().out)
         return code, said["found"], {reminder["code"]: reminder["text"] for reminder in said["reminders"]}
 
-    for check in ("_check_anchor", "_check_links", "_check_separate_machines", "_check_service"):
+    for check in ("anchor_problems", "_check_links", "_check_separate_machines", "_check_service"):
         monkeypatch.setattr(f"assent._device.checks.doctor.{check}", lambda *_: ())
     monkeypatch.setattr("assent._device.checks.doctor.has_copy_outside", lambda *_: True)
     home = make(SOLO)
