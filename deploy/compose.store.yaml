@@ -1,16 +1,19 @@
 # Adds PostgreSQL to compose.yaml, as a state store for the client and the nodes: docs/guides/run-with-compose.md.
-# No container engine has run this file. Its script for the roles is tested with a real PostgreSQL.
+# No container engine has run this file. Its script for the roles and its TLS are tested with a real PostgreSQL.
 services:
   store:
     image: docker.io/library/postgres:17
     user: postgres
+    # PostgreSQL wants a private key file, and Compose cannot make a secret private to the container's user.
+    entrypoint: [/bin/sh, -ec, 'install -m 600 /run/secrets/store-tls /tmp/tls.pem; exec docker-entrypoint.sh "$$@"', store]
+    command: [postgres, -c, ssl=on, -c, ssl_cert_file=/tmp/tls.pem, -c, ssl_key_file=/tmp/tls.pem]
     environment:
       POSTGRES_DB: assent
       POSTGRES_PASSWORD_FILE: /run/secrets/store-admin
     volumes:
       - store:/var/lib/postgresql/data
       - ./store-roles.sql:/docker-entrypoint-initdb.d/store-roles.sql:ro
-    secrets: [store-admin, store-logins]
+    secrets: [store-admin, store-logins, store-tls]
     networks: [cluster]
     restart: unless-stopped
     healthcheck:
@@ -28,3 +31,4 @@ volumes: {store: {}}
 secrets:
   store-admin: {file: secrets/store-admin}
   store-logins: {file: secrets/store-logins}
+  store-tls: {file: secrets/store-tls}

@@ -109,6 +109,8 @@ class ProblemCode(StrEnum):
     STANDBY_OUTDATED = "standby-outdated"
     HTTP_OFF = "http-off"
     STORE_FAILING = "state-store-failing"
+    STORE_UNVERIFIED = "state-store-unverified"
+    STORE_NOT_DURABLE = "state-store-not-durable"
     STORE_NOT_CURRENT = "state-store-not-current"
     STORE_UNSETTLED = "state-store-unsettled"
 

@@ -85,6 +85,10 @@ def status(call: Call) -> None:
             upgraded = _upgraded(payees, Node(datadir).upgraded_changes())
             facts = to_builtins(node) | routed | {"proposals": proposals}
             facts |= {"upgraded": upgraded} if upgraded else {}
+            if node.state_store is not None:
+                server, server_rows = _store_server(datadir, is_failing=bool(node.state_store.trouble))
+                facts["state_store"] |= server
+                rows += server_rows
             _print_with_service(call.output, datadir, facts, [*_lines(node, proposals, len(upgraded)), *rows])
 
 
@@ -121,6 +125,16 @@ def _client_store(client: DataDir) -> ClientStore | None:
     from assent._device.monitoring.readings import client_store_of
 
     return client_store_of(client)
+
+
+def _store_server(datadir: DataDir, *, is_failing: bool) -> tuple[dict[str, object], list[str]]:
+    """Return the JSON fields and lines about a store in PostgreSQL. One that is failing is not waited for."""
+    from assent._device.stores.server_checks import server_of
+
+    if (server := server_of(datadir, asks=not is_failing)) is None:
+        return {}, []
+    warnings = (warning(f"  {problem.text}; {problem.do}") for problem in server.problems())
+    return {"server": to_builtins(server)}, [f"  {server.describe()}", *warnings]
 
 
 def _print_cluster(call: Call, datadir: DataDir) -> None:
@@ -179,11 +193,13 @@ def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, objec
         state = ServiceState(is_running, is_viewer, is_standby)
         service.append(row(f"  {state.describe()}", is_warning=not (is_running or is_viewer or is_standby)))
         if store is not None:
-            facts = {**facts, "client_store": store}
+            server, server_rows = _store_server(client, is_failing=store.is_failing)
+            facts = {**facts, "client_store": to_builtins(store) | server}
             needs_owner = store.is_replaced or store.role == "behind"
             has_failed = store.role == "writer" and store.is_failing
             do = "see `assent doctor`" if has_failed or store.role == "behind" else ""
             service.append(row(f"  {store.describe()}", do, is_alarm=has_failed, is_warning=needs_owner))
+            service += server_rows
             service += (warning(f"  {line}") for line in store.unsettled)
         held = [] if is_standby else held_wallets(client)
     service += (warning(f"  {wallet.describe()}; {wallet.advice}") for wallet in held)

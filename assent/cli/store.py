@@ -12,6 +12,7 @@ from assent._client.datadir.held_programs import RESUME_ADVICE
 from assent._client.keeping import uses_store
 from assent._device.recover.from_store import store_location
 from assent._device.stores.client_store import ClientStore, unsettled_acts
+from assent._device.stores.server_checks import warn_of_server
 from assent._device.stores.state_store import StoreSummary, store_error
 from assent._device.stores.using import renew_stores, stores_of, use_on_device
 from assent.cli.call import Call, common, passphrase_options
@@ -75,6 +76,7 @@ def use(
 
     WHERE is a directory, or the URL of PostgreSQL or of a Versioned Storage Service (VSS) server. A node and a client
     never share a login, so on a device with both, a login goes to the client unless you give --only node.
+    A new store in PostgreSQL needs a verified certificate, a local socket or a tunnel, and fsync or a replica.
     Run this again to move to another store, or to follow the same one to a new address.
 
     \b
@@ -176,6 +178,8 @@ def check(call: Call, only: str | None) -> None:
     """
     stores = stores_of(call.locate(), only, call.keep_passphrase)
     results = {role: own.check(call.output.report) for role, own in stores.items()}
+    for own in stores.values():
+        warn_of_server(own.datadir, call.output.report)
     lines = []
     for role, result in results.items():
         against = "this disk" if result.compared_with == "disk" else "what the running node confirmed"

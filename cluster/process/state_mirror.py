@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from cluster.errors import ConfigError
 from cluster.io.settings.user_files import unwrapped
@@ -21,7 +22,19 @@ from cluster.process.party import Party
 from cluster.protocol.keys.seed import Keys
 from curve import SecretScalar
 
-__all__ = ["START_BOUND_S", "start_mirror", "marks_of", "open_store", "sealer_of", "where_of", "writer_of"]
+if TYPE_CHECKING:
+    from cluster.io.state_store.postgres import PostgresStore
+
+__all__ = [
+    "START_BOUND_S",
+    "start_mirror",
+    "marks_of",
+    "open_postgres",
+    "open_store",
+    "sealer_of",
+    "where_of",
+    "writer_of",
+]
 
 START_BOUND_S = 5.0
 """How long start-up waits for the first read of the store."""
@@ -53,7 +66,7 @@ def open_store(location: StoreLocation, keys: Keys) -> StateStore:
     if isinstance(location, DirectoryLocation):
         return DirectoryStore(location.path, store_id)
     if isinstance(location, PostgresLocation):
-        return _open_postgres(location, store_id)
+        return open_postgres(location, store_id)
     try:
         from cluster.io.state_store.vss import VssStore, bearer_login, signature_login
     except ImportError:
@@ -108,7 +121,8 @@ def start_mirror(
     return mirror
 
 
-def _open_postgres(location: PostgresLocation, store_id: str) -> StateStore:
+def open_postgres(location: PostgresLocation, store_id: str, timeout_s: float = ANSWER_S) -> PostgresStore:
+    """Open a store in PostgreSQL, which needs no keys. Raise ConfigError if a package or file is missing."""
     try:
         from cluster.io.state_store.postgres import PostgresStore
     except ImportError as error:
@@ -118,7 +132,7 @@ def _open_postgres(location: PostgresLocation, store_id: str) -> StateStore:
             else "the library libpq, which was not found; install it (Debian and Ubuntu: apt install libpq5)"
         )
         raise ConfigError(f"a store in PostgreSQL needs {missing}", code="missing-extra") from None
-    return PostgresStore(location.url, store_id, timeout_s=ANSWER_S)
+    return PostgresStore(location.url, store_id, timeout_s=timeout_s)
 
 
 def _token_of(path: Path) -> Callable[[], str]:

@@ -100,7 +100,21 @@ def run(*words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     return subprocess.run(words, input=stdin, capture_output=True, text=True, check=False)
 
 
-def test_the_optional_store_gives_each_member_its_own_login(compose: PlainCompose, monkeypatch) -> None:
+def key_file_of(service: dict) -> Path:
+    """Run the store's entrypoint up to that of the image, and return the private key file that it made."""
+    Path("docker-entrypoint.sh").write_text('#!/bin/sh\necho "$@"\n')
+    Path("docker-entrypoint.sh").chmod(0o700)
+    words = (
+        word.replace("$$", "$").replace("/run/", "").replace("/tmp/", "") for word in service["entrypoint"]
+    )
+    assert run(*words, *service["command"]).stdout.split() == service["command"]
+    assert Path("tls.pem").stat().st_mode & 0o777 == 0o600
+    return Path("tls.pem")
+
+
+def test_the_optional_store_gives_each_member_its_own_login_over_tls(
+    compose: PlainCompose, monkeypatch
+) -> None:
     for name in SERVICES:  # only the store is set up here, so the members exist and `assent` does nothing
         Path(name, "regtest").mkdir(parents=True)
         Path(name, "regtest", "public.json").touch()
@@ -119,14 +133,19 @@ def test_the_optional_store_gives_each_member_its_own_login(compose: PlainCompos
         server.sql(
             FILE.with_name("store-roles.sql").read_text().replace("/run/secrets/store-logins", str(logins))
         )
-        address = f"127.0.0.1:{server.port}"
+        tls = server.server_file("tls.pem", key_file_of(overlay.services["store"]).read_bytes())
+        for setting in reversed(overlay.services["store"]["command"][2::2]):
+            server.configure(*setting.replace("/tmp/tls.pem", str(tls)).split("="))
+        [url] = re.findall(r"store use '(.*)'", PAGE)
         for name in (*NODES, "client"):
-            passfile = Path(name, "pgpass").absolute()
+            passfile = Path(name, "pgpass")
             [line] = passfile.read_text().splitlines()
-            passfile.write_text(line.replace("store:5432", address))
-            with closing(
-                postgres_client(f"postgresql://{name}@{address}/assent?passfile={passfile}")
-            ) as store:
+            passfile.write_text(line.replace(":5432:", f":{server.port}:"))
+            assert "PRIVATE" not in Path(name, "store.pem").read_text()
+            own = url.replace("client@", f"{name}@").replace("/data", str(Path(name).absolute()))
+            assert postgres_client(own).is_verified
+            here = f"&hostaddr=127.0.0.1&port={server.port}&sslmode=verify-full"
+            with closing(postgres_client(own + here)) as store:
                 store.put_objects([])
                 assert not store.reaches_other_roles()
 

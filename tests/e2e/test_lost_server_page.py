@@ -115,6 +115,7 @@ def test_the_client_outlives_its_server(owners):
     address = owners("home", "receive --key order-1")
     assert address["index"] > relayed
     owners.await_copy(owners.places["postgresql://home@db.example/assent"])
+    assert owners("home", "status")["state_store"]["server"]["has_replica"] is False
     owners("home", "stop")
     shutil.rmtree(root_of(owners, "home").root)
 

@@ -24,6 +24,7 @@ INPUTS = {
     "lnurl": r"needs the lnurl",
     "Lightning apps": r"needs the Lightning apps",
     "PostgreSQL": r"needs PostgreSQL",
+    "PgBouncer": r"needs PgBouncer",
     "Caddy": r"needs Caddy",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",

@@ -46,6 +46,18 @@ wal_retrieve_retry_interval = 100ms
 wal_keep_size = 64MB
 """
 
+_POOLER = """
+[databases]
+* = host=127.0.0.1 port={server}
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = {port}
+unix_socket_dir =
+auth_type = scram-sha-256
+auth_file = {users}
+pool_mode = {mode}
+"""
+
 
 @contextmanager
 def postgres(parent: Path | None = None) -> Iterator[Postgres]:
@@ -128,6 +140,11 @@ class Postgres:
         path.touch(0o600)
         path.write_bytes(content)
         return _handed_over(path)
+
+    def serve_tls(self, key_and_certificate: Path) -> None:
+        for setting in ("ssl_cert_file", "ssl_key_file"):
+            self.configure(setting, str(self.server_file("tls.pem", key_and_certificate.read_bytes())))
+        self.configure("ssl", "on")
 
     # Logins.
 
@@ -235,19 +252,41 @@ class Postgres:
 
     # Replication.
 
-    def replica(self) -> Postgres:
-        """Start a replica, and wait until this server's commits wait for it."""
+    def replica(self, *, is_synchronous: bool = True) -> Postgres:
+        """Start a replica, and wait until it follows this server."""
         replica = Postgres(self.folder, self._secret, self._stack)
         options = ("--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest")
         self._run("pg_basebackup", *self._address(), *options, f"--pgdata={replica.data}")
         replica.start()
+        eventually(lambda: self.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
+        if is_synchronous:
+            self.wait_for_replica()
+        return replica
+
+    def wait_for_replica(self) -> None:
+        """Make this server's commits wait for its replica."""
         self.configure("synchronous_standby_names", "*")
         eventually(lambda: self.sql("SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'"))
-        return replica
 
     def promote(self) -> None:
         """Make this replica a primary, which has no replica of its own."""
         assert self.sql("SELECT pg_promote()") == [(True,)]
+
+    def pooled(self, role: str, mode: str) -> str:
+        """Start PgBouncer in front of this server, and return its URL for `role`. Skip the test without it."""
+        from psycopg import pq
+
+        if (program := shutil.which("pgbouncer")) is None:
+            pytest.skip("needs PgBouncer")
+        port = free_port()
+        users = self.server_file("pooled-users", f'"{role}" "{self.password(role)}"'.encode())
+        settings = _POOLER.format(server=self.port, port=port, users=users, mode=mode)
+        command = [program, "--quiet", self.server_file("pooler.ini", settings.encode())]
+        process = self._stack.enter_context(subprocess.Popen(command, **_account()))
+        self._stack.callback(process.kill)
+        url = self.url(role).replace(f":{self.port}/", f":{port}/")
+        eventually(lambda: pq.PGconn.ping(url.encode()) == pq.Ping.OK)
+        return url
 
     def _address(self) -> tuple[str, ...]:
         return "--host=127.0.0.1", f"--port={self.port}", f"--username={ADMIN}"

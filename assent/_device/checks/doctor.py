@@ -56,6 +56,7 @@ from assent._device.settings.service_settings import (
     settings_fault,
 )
 from assent._device.stores.client_store_checks import client_store_problems
+from assent._device.stores.server_checks import server_problems
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
@@ -121,6 +122,8 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         problems += _check_hold(client)
         problems += leaf_problems(client, progress)
     problems += client_store_problems(client, progress)
+    for party in dict.fromkeys((datadir, client)):
+        problems += server_problems(party, progress)
     problems += _check_service_settings(client)
     problems += _check_service(datadir, client, progress)
     problems += _check_backend(datadir, progress)

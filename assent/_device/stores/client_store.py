@@ -19,6 +19,7 @@ from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.choosing import leave_store, renew_store, use_store
 from assent._device.stores.events import Caution
 from assent._device.stores.logins import check_client_login
+from assent._device.stores.server_checks import check_server
 from assent._device.stores.state_store import StoreCheck, StoreContents, StoreFinding, StoreSummary
 from assent.events import Progress
 from cluster.errors import ConfigError, Refused, StateError
@@ -109,6 +110,7 @@ class ClientStore:
         if is_new := not uses_store(self.datadir):
             with opened(self.datadir, "client") as party:
                 cluster_id = party.need_roster().cluster_id
+        check_server(self.datadir, location, self.keys, progress)
         with self.connected(location, cluster_id) as remote:
             check_client_login(remote)
             use_store(remote, progress)

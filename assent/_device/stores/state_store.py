@@ -10,6 +10,7 @@ from contextlib import closing, contextmanager
 from msgspec import Struct
 
 from assent._device.events import ForeignObjects, RenewalProgress, StoreExamined
+from assent._device.stores.server_checks import check_server
 from assent.events import Progress
 from cluster.errors import ConfigError, Refused, StateError
 from cluster.io.state_store import StateStore
@@ -121,7 +122,7 @@ class NodeStore:
                 f"the seed in {datadir.seed_file} does not match the public keys of {part.name}",
                 code="wrong-seed",
             )
-        self._datadir, self._location = datadir, config.state_store
+        self.datadir, self._location = datadir, config.state_store
         self._where = where_of(self._location)
         self._sealer = sealer_of(self._location, self._keys)
         self._marks = MarkFile(datadir.path, self._sealer.owner_tag)
@@ -150,7 +151,7 @@ class NodeStore:
         A running node locks its database. The store is then compared with the file in which the node logs its
         last upload.
         """
-        with self._connect() as store, _opened_if_stopped(self._datadir) as party:
+        with self._connect() as store, _opened_if_stopped(self.datadir) as party:
             mark = self._marks.read()
             if party is None:
                 result = self._result(check_against_mark(store, self._sealer, mark), mark.head.height, "note")
@@ -161,6 +162,10 @@ class NodeStore:
             progress(ForeignObjects(result.foreign_objects))
         return result
 
+    def check_server(self, progress: Progress) -> None:
+        """Raise ConfigError if config.yaml names an unsafe store that is not in use yet."""
+        check_server(self.datadir, self._location, self._keys, progress)
+
     def renew(self, confirm: Callable[[int], bool], progress: Progress) -> StoreSummary:
         """Replace the contents of the state store (remote encrypted copy) with the node's local records.
 
@@ -170,7 +175,7 @@ class NodeStore:
         Raises StateError if the node is running, if the local records are older than or conflict with the
         store's, or if the store also holds data that this node did not write.
         """
-        with opened(self._datadir, "node") as party, self._connect() as store:
+        with opened(self.datadir, "node") as party, self._connect() as store:
             roster, height = party.need_roster(), party.store.height
             inventory = self._check_renewable(store, party, progress)
             if not confirm(height):

@@ -19,6 +19,7 @@ from assent._device.stores.logins import (
     warn_of_shared_directory,
     warn_of_shared_login,
 )
+from assent._device.stores.server_checks import check_server
 from assent._device.stores.state_store import NodeStore, StoreSummary, store_error
 from assent.events import Progress, ignore
 from assent.node import Node
@@ -76,6 +77,8 @@ def renew_stores(
         if len(stores) > 1 and (checked := store.check(ignore)).good:
             results[role] = checked
         else:
+            if isinstance(store, NodeStore):  # a node's store can be chosen in config.yaml
+                store.check_server(progress)
             results[role] = store.renew(confirm, progress)
             progress(Step(f"the {role}'s store is renewed"))
     return results
@@ -122,6 +125,7 @@ def _use_for_node(datadir: DataDir, location: StoreLocation, seed: Seed, progres
     keys, node, config = seed.keys(datadir.network), Node(datadir), read_config(datadir)
     marks = MarkFile(datadir.path, state_mirror.sealer_of(config.state_store or location, keys).owner_tag)
     is_running = node.is_running()
+    check_server(datadir, location, keys, progress)
     with closing(state_mirror.open_store(location, keys)) as store:
         warn_of_shared_login(store, state_mirror.sealer_of(location, keys).store_id, progress)
         try:

@@ -9,9 +9,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from typing import NamedTuple
 
 from cluster.io.state_store import postgres_sql as sql
-from cluster.io.state_store.postgres_connection import PostgresConnection, Row
+from cluster.io.state_store.postgres_connection import PostgresConnection, Row, is_verified
 from cluster.io.state_store.postgres_errors import StatementFailed, statement_error
 from cluster.io.state_store.postgres_url import parse_url
 from cluster.io.state_store.protocol import (
@@ -31,12 +32,19 @@ from cluster.io.state_store.protocol import (
     check_put,
 )
 
-__all__ = ["PostgresStore"]
+__all__ = ["Durability", "PostgresStore"]
 
 USUAL_VALUE_BYTES = 128 * 1024
 """A larger value is fetched by a second statement, whose deadline allows for its size."""
 
 _TRUE = b"\x01"
+
+
+class Durability(NamedTuple):
+    """What the server waits for before it confirms a write: a replica, and its own disk."""
+
+    has_replica: bool
+    has_fsync: bool
 
 
 class PostgresStore:
@@ -54,6 +62,11 @@ class PostgresStore:
     def where(self) -> str:
         """The server's URL, for display."""
         return self._url.where
+
+    @property
+    def is_verified(self) -> bool:
+        """True if the server is reached on this machine, or must prove its name. This needs no connection."""
+        return is_verified(self._url)
 
     def get_object(self, key: str) -> KeyValue:
         """Return the object under `key`. Raise NoSuchKey if there is none."""
@@ -118,6 +131,11 @@ class PostgresStore:
         """Return True if the login administers the server, or can use or drop another role's store."""
         with self._connected():
             return self._one_row(sql.REACH, 1) == (_TRUE,)
+
+    def durability(self) -> Durability:
+        """Ask the server for its present settings, which a failover can change."""
+        with self._connected():
+            return Durability(*(column == _TRUE for column in self._one_row(sql.DURABILITY, 2)))
 
     def close(self) -> None:
         """Close the connection. Safe to call twice."""

@@ -11,19 +11,21 @@ import select
 import threading
 import time
 from collections.abc import Sequence
+from itertools import zip_longest
+from pathlib import Path
 from queue import Empty, SimpleQueue
 
 from psycopg import Error, pq
 from psycopg.pq.abc import PGconn, PGresult
 
 from cluster.errors import ConfigError
-from cluster.io.presence import is_file
+from cluster.io.presence import exists, is_file
 from cluster.io.state_store.config import is_loopback
 from cluster.io.state_store.postgres_errors import StatementFailed, connect_error
 from cluster.io.state_store.postgres_url import PostgresUrl
 from cluster.io.state_store.protocol import MAX_PAGE, StoreUnavailable
 
-__all__ = ["PostgresConnection", "Row", "settings_of"]
+__all__ = ["PostgresConnection", "Row", "is_verified", "settings_of"]
 
 Row = tuple[bytes, ...]
 """The columns of one row in PostgreSQL's binary format. NULL is empty."""
@@ -44,6 +46,8 @@ _DEFAULTS = {
     "sslpassword": "none",  # without one, OpenSSL would prompt for an encrypted key's passphrase
 }
 
+_CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
+
 # With `lock_timeout`, retries do not use up the server's connections behind a write that waits for a replica.
 # The keepalives release the locks of a machine that died in the middle of a write.
 _SESSION = """SELECT pg_catalog.set_config(name, value, false) FROM (VALUES
@@ -55,10 +59,44 @@ _SESSION = """SELECT pg_catalog.set_config(name, value, false) FROM (VALUES
 def settings_of(url: PostgresUrl) -> dict[str, str]:
     """Return libpq's settings for `url`. Another machine must prove its name, unless the owner chose an `sslmode`."""
     settings = _DEFAULTS | url.settings
-    is_local = all(host.startswith("/") or is_loopback(host) for host in url.hosts)
-    if not is_local and not os.environ.get("PGSSLMODE"):
+    if not all(map(_is_local, url.hosts)) and not os.environ.get("PGSSLMODE"):
         settings.setdefault("sslmode", "verify-full")
+    effective = _with_environment(settings)
+    # Under a weaker mode, a bundle would make libpq check the issuer, and so refuse a server that works today.
+    if effective["sslmode"] == "verify-full" and _wants_system_cas(effective["sslrootcert"]):
+        bundles = (os.environ.get("SSL_CERT_FILE", ""), *_CA_BUNDLES)  # libpq knows `system` only from 16 on
+        if bundle := next(filter(os.path.isfile, bundles), ""):
+            settings["sslrootcert"] = bundle
     return settings
+
+
+def is_verified(url: PostgresUrl) -> bool:
+    """Return True if every host that libpq may try is on this machine, or must prove its name."""
+    effective = _with_environment(settings_of(url))
+    hosts = zip_longest(effective["hostaddr"].split(","), effective["host"].split(","), fillvalue="")
+    return effective["sslmode"] == "verify-full" or all(_is_local(address or name) for address, name in hosts)
+
+
+def _is_local(host: str) -> bool:
+    return host.startswith(("/", "@")) or is_loopback(host)
+
+
+def _with_environment(settings: dict[str, str]) -> dict[str, str]:
+    """Add what libpq takes from PG* variables and from a service file about the server's address and certificate."""
+    return {
+        option.keyword.decode(): os.fsdecode(option.val or b"")
+        for option in pq.Conninfo.get_defaults()
+        if option.keyword in {b"hostaddr", b"sslmode", b"sslrootcert"}
+    } | settings
+
+
+def _wants_system_cas(sslrootcert: str) -> bool:
+    if sslrootcert:
+        return sslrootcert == "system"
+    try:
+        return not exists(Path.home() / ".postgresql" / "root.crt")
+    except OSError:  # the owner's own CA may be there, and libpq reports that it cannot read it
+        return False
 
 
 class PostgresConnection:
@@ -175,11 +213,23 @@ def _connect(settings: dict[str, str], bound_s: float) -> PGconn | None:
     escaped = {name: value.replace("\\", "\\\\").replace("'", "\\'") for name, value in settings.items()}
     conninfo = " ".join(f"{name}='{value}'" for name, value in escaped.items()).encode()
     outcome: SimpleQueue[PGconn] = SimpleQueue()
-    threading.Thread(target=lambda: outcome.put(pq.PGconn.connect(conninfo)), daemon=True).start()
+    threading.Thread(target=lambda: outcome.put(_connect_silently(conninfo)), daemon=True).start()
     try:
         return outcome.get(timeout=bound_s)
     except Empty:
         return None
+
+
+def _connect_silently(conninfo: bytes) -> PGconn:
+    """Connect without libpq's printing of the server's warnings at login, which could quote the password.
+
+    psycopg turns that off once it has the connection's object, which `connect_start` returns before the server
+    speaks. Unlike polling, the blocking `reset` then keeps `connect_timeout` for each host and address.
+    """
+    connection = pq.PGconn.connect_start(conninfo)
+    if connection.status != pq.ConnStatus.BAD:
+        connection.reset()
+    return connection
 
 
 def _is_ready(connection: PGconn, events: int, wait_s: float) -> bool:

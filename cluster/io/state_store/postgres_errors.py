@@ -30,7 +30,7 @@ _CONNECT_CAUSES = {
     r"database .* does not exist": "the database does not exist; create it, or correct the URL",
     r"too many|slots are reserved": "the server has no free connection; raise its limit of connections",
     r"No space left": "the server's disk is full; free some space",
-    r"does not support SSL": "the server offers no TLS; turn on its `ssl`, or set sslmode in the URL",
+    r"does not support SSL": "the server offers no TLS; turn on its `ssl`, or reach it through a local tunnel",
     r"private key": "cannot use the client's TLS key; sslkey must name an unencrypted key with mode 600",
     r"certificate": "cannot verify the TLS certificate; check the host name, and name its CA with sslrootcert",
     r"channel binding|requirement": "the server's login method is not the one that the URL requires; align them",

@@ -9,6 +9,7 @@ __all__ = [
     "CONFLICT",
     "CREATE",
     "CREATED_MEANWHILE",
+    "DURABILITY",
     "FIND",
     "GET",
     "LIST",
@@ -108,6 +109,9 @@ SELECT EXISTS (
                 has_table_privilege(r.oid, t.oid, 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER')
                 OR r.oid = (SELECT datdba FROM pg_database WHERE datname = current_database())))))"""
 """Returns whether the login administers the server, or can use or drop another role's store in this database."""
+
+DURABILITY = "SELECT current_setting('synchronous_standby_names') <> '', current_setting('fsync')::boolean"
+"""Returns whether a write waits for a replica, and whether it waits for the disk. Every role may read both."""
 
 _BYTEA_OID = 17
 _BIGINT_OID = 20

@@ -15,6 +15,7 @@ from worlds.state_stores import postgres_client
 from worlds.waiting import eventually
 
 from cluster.io.state_store import KeyValue, StoreUnavailable, VersionConflict
+from cluster.io.state_store.postgres_url import parse_url
 
 WAITING = "FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'client'"
 
@@ -109,11 +110,45 @@ def test_tls_verifies_the_server(server: Postgres, tmp_path: Path) -> None:
     with closing(postgres_client(f"{url}{right}")) as store:
         with pytest.raises(StoreUnavailable, match="offers no TLS"):
             store.get_object("k")
-        for setting in ("ssl_cert_file", "ssl_key_file"):
-            server.configure(setting, str(server.server_file("tls.pem", right.read_bytes())))
-        server.configure("ssl", "on")
+        server.serve_tls(right)
         for version, size in enumerate((8_000, 16_300, 65_600, 5_000_000), 1):
             store.put_objects([KeyValue("k", version, bytes(size))])
             assert store.get_object("k").value == bytes(size)
     with pytest.raises(StoreUnavailable, match="cannot verify"):
         postgres_client(f"{url}{wrong}").get_object("k")
+
+
+def test_the_systems_authorities_count_unless_the_owner_has_named_one(server, tmp_path, monkeypatch) -> None:
+    def read(settings: str) -> bytes:
+        with closing(
+            postgres_client(f"{server.url('client')}&host=localhost&hostaddr=127.0.0.1&{settings}")
+        ) as store:
+            return store.get_object("k").value
+
+    server.passfile("client").write_text(f"*:*:*:client:{server.password('client')}")
+    server.serve_tls(public := certificate(tmp_path, "localhost"))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    assert read("sslmode=require") == b"value"
+    with pytest.raises(StoreUnavailable, match="cannot verify"):
+        read("sslmode=verify-full")
+    monkeypatch.setenv("SSL_CERT_FILE", str(public))
+    assert read("sslmode=verify-full") == b"value"
+    (tmp_path / ".postgresql").mkdir()
+    certificate(tmp_path, "other.example").rename(tmp_path / ".postgresql" / "root.crt")
+    with pytest.raises(StoreUnavailable, match="cannot verify"):
+        read("sslmode=verify-full")
+    assert read("sslmode=verify-full&sslrootcert=system") == b"value"
+
+
+@pytest.mark.parametrize(("mode", "lock_timeout"), [("session", b"30s"), ("transaction", b"0")])
+def test_only_a_pooler_in_session_mode_keeps_the_settings(server, mode, lock_timeout) -> None:
+    import psycopg
+
+    from cluster.io.state_store.postgres_connection import PostgresConnection
+
+    url = server.pooled("client", mode)
+    with closing(PostgresConnection(parse_url(url), 60)) as ours:
+        ours.open()
+        with psycopg.connect(url) as other:
+            other.execute("SELECT 1")  # its open transaction takes any idle connection to the server
+            assert ours.run("SELECT current_setting('lock_timeout')") == [(lock_timeout,)]

@@ -142,6 +142,13 @@ def test_a_fault_gets_one_line_without_the_password(server, role, capfd, fault, 
     assert server.password(role) not in shown
 
 
+def test_a_warning_at_login_is_not_printed(server: Postgres, role: str, capfd) -> None:
+    server.sql(f"ALTER ROLE {role} SET default_text_search_config = 'absent'")
+    write(server.url(role), SECOND)
+    assert 'WARNING:  invalid value for parameter "default_text_search_config"' in server.log.read_text()
+    assert capfd.readouterr() == ("", "")
+
+
 def test_a_full_store_is_read_and_later_written(server: Postgres, role: str) -> None:
     with closing(postgres_client(server.url(role))) as store:
         with server.full(role):
@@ -189,3 +196,32 @@ def test_another_machine_must_prove_its_name_by_default(monkeypatch: pytest.Monk
         "localhost,%2Fsockets/d": None,
     }.items():
         assert settings_of(parse_url(f"postgresql://u@{rest}")).get("sslmode") == mode
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize(
+    ("rest", "environment", "is_verified"),
+    [
+        ("db.example/d", {}, True),
+        ("db.example/d?sslmode=require", {}, False),
+        ("db.example/d?sslmode=verify-ca", {}, False),
+        ("localhost,[::1],%2Fsockets/d?sslmode=disable", {}, True),
+        ("localhost,db.example/d?sslmode=require", {}, False),
+        ("localhost/d?host=db.example&sslmode=require", {}, False),
+        ("localhost/d?hostaddr=192.0.2.1&sslmode=require", {}, False),
+        ("db.example/d?hostaddr=127.0.0.1", {}, True),
+        ("localhost,db.example/d?hostaddr=127.0.0.1,&sslmode=require", {}, False),
+        ("db.example/d", {"PGSSLMODE": "require"}, False),
+        ("db.example/d?sslmode=verify-full", {"PGSSLMODE": "disable"}, True),
+        ("localhost/d", {"PGHOSTADDR": "192.0.2.1"}, False),
+        ("localhost/d", {"PGSERVICE": "far"}, False),
+        ("db.example/d", {"PGSERVICE": "far", "PGSSLMODE": "verify-full"}, False),
+        ("db.example/d", {"PGSERVICE": "far"}, True),
+    ],
+)
+def test_a_server_is_verified_by_what_libpq_would_use(rest, environment, is_verified, monkeypatch, tmp_path):
+    """Nothing connects here."""
+    (tmp_path / "services").write_text("[far]\nhostaddr=192.0.2.1\nsslmode=disable\n")
+    for name, value in {"PGSERVICEFILE": str(tmp_path / "services"), **environment}.items():
+        monkeypatch.setenv(name, value)
+    assert postgres_client(f"postgresql://u@{rest}").is_verified == is_verified

@@ -88,12 +88,12 @@ def test_a_server_cannot_put_the_password_into_an_error() -> None:
 OPENS = """
 import sys
 from cluster.errors import ConfigError
-from cluster.process.state_mirror import PostgresLocation, _open_postgres
+from cluster.process.state_mirror import PostgresLocation, open_postgres
 location = PostgresLocation("postgresql://u@h/d")
 assert "psycopg" not in sys.modules
 {}
 try:
-    _open_postgres(location, "id")
+    open_postgres(location, "id")
 except ConfigError as error:
     print(error.code, error)
 """
