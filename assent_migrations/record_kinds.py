@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from cluster.protocol.messages.closing import WITHDRAWN, CloseRelay
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.holds import HoldBody, HoldKind
-from cluster.protocol.messages.types import Bytes32, Millis
+from cluster.protocol.messages.types import Bytes32, Count, Millis, SignedMessage
 from cluster.protocol.records.freezes import FreezeMoved
 from cluster.protocol.records.holds import HoldRestored, HoldSettled
 from cluster.protocol.records.journal import ClosedRecord
-from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.log import NO_WALLET, Body, Deleted
 
 
 class FreezeDelayed(Body, frozen=True):
@@ -57,9 +58,35 @@ def _closed(content: bytes) -> ClosedRecord:
     return ClosedRecord(old.at_ms, old.request_id, "refused" if old.proof.close is None else WITHDRAWN)
 
 
+class PoolMoved(Body, frozen=True):
+    """Until release 15, the hash of an air-gapped signer's file with a pool of nonces."""
+
+    mark: Bytes32
+
+
+class PoolReceived(Body, frozen=True):
+    """Until release 15, the public nonces of a pool, at a coordinator."""
+
+    pool: SignedMessage
+
+
+class PoolDrawn(Body, frozen=True):
+    """Until release 15, how many nonces of a pool a coordinator had assigned."""
+
+    node: Bytes32
+    drawn: Count
+
+
+def _without_effect(old: type[Body], content: bytes) -> Deleted:
+    return Deleted(decode(content, old).at_ms)
+
+
 OLD_KINDS: dict[str, Callable[[bytes], Body]] = {
     "freeze-delayed": _freeze_moved,
     "policy-missed": _policy_missed,
     "closing": _closed,
+    "pool-moved": partial(_without_effect, PoolMoved),
+    "pool": partial(_without_effect, PoolReceived),
+    "pool-drawn": partial(_without_effect, PoolDrawn),
 }
 """For each such kind, the function that returns today's body for its content, or raises ValueError."""

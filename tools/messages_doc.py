@@ -37,7 +37,7 @@ so the identical message may be sent again.
 
 Some kinds use the session id for another value:
 
-- In a `Bundle`, `BundleAnswer` or `Pool`, it is the wallet's share epoch, or zeros until the first resharing.
+- In a `Bundle` or `BundleAnswer`, it is the wallet's share epoch, or zeros until the first resharing.
 - In a `HeadReply`, it is the sender's roster epoch, or zeros in epoch 1.
 - In an air-gapped signer's `Heartbeat`, it says whether the signer names oracles.
 - In a set-up's bundles, `others-acks` and `has-all-acks` mark the last exchange.

@@ -90,3 +90,14 @@ air_gapped_option = click.option(
     metavar="NAME",
     help="Name of the air-gapped signer (needed only if there are several).",
 )
+
+cosigners_option = click.option(
+    "--with",
+    "others",
+    multiple=True,
+    metavar="NAME",
+    help=(
+        "If several air-gapped signers must sign this request, name each additional signer here "
+        "(repeatable). Name the first with --to."
+    ),
+)

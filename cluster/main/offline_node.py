@@ -5,17 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
 from cluster.errors import ConfigError
 from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.airgap.device.round_trip import RunContext
-from cluster.io.presence import exists
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.archive import Archive
-from cluster.io.storage.files import read_private, write_private
 from cluster.main.loading_node import anchor_of, node_of
 from cluster.process.committing import CommitPipeline, anchor_updater
 from cluster.process.party import Party
@@ -23,22 +19,6 @@ from cluster.process.serving import check_backend
 from cluster.protocol.keys.seed import Keys
 from cluster.signer.node.vault import Vault
 from curve import blind
-
-
-@dataclass(frozen=True, slots=True)
-class _Files:
-    """Stores each wallet's encrypted pool of pre-generated signing nonces in a file of its own."""
-
-    directory: Path
-
-    def read(self, wallet_id: bytes) -> bytes:
-        return read_private(self._file(wallet_id)) if exists(self._file(wallet_id)) else b""
-
-    def write(self, wallet_id: bytes, data: bytes) -> None:
-        write_private(self._file(wallet_id), data)
-
-    def _file(self, wallet_id: bytes) -> Path:
-        return self.directory / f"pool-{wallet_id.hex()}.sealed"
 
 
 @contextmanager
@@ -53,18 +33,20 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
             f"{party.datadir.config_file}: an air-gapped signer cannot have a chain backend; remove `chain:` first",
             code="node-is-online",
         )
+    from assent_migrations.nonce_pools import wipe_pools
+
+    wipe_pools(party.datadir.path)
     check_backend()
     blind(os.urandom(32))
-    anchor, pools, rescuers = anchor_of(party, keys), _Files(party.datadir.path), tuple(rescuers)
+    anchor = anchor_of(party, keys)
+    rescuers = tuple(rescuers)
 
     def load() -> RunContext:
         vault = Vault(keys.secrets, keys.sealing_key())
         judge = OfflineJudge(party.need_roster(), party.part.identity, profile_of_texts, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
         memory = CommitPipeline(party.store, lambda records: None, anchored=anchor_updater(anchor, node))
-        return RunContext(
-            node, vault, judge, archive, pools, memory.append, partial(os.urandom, 32), load_again
-        )
+        return RunContext(node, vault, judge, archive, memory.append, partial(os.urandom, 32), load_again)
 
     def load_again() -> RunContext:
         party.load_roster()

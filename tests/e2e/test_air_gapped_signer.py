@@ -165,8 +165,7 @@ def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe, miner)
     pays(safe, miner)
     bumps_and_withdraws(safe, miner)
     safe.export("--drill", at="phone")
-    at = safe.reads("sign", "--pool", "8")
-    at.see("8 of 8 left")
+    at = safe.reads("sign")
     assert at.end() == 0, at.screen
     assert safe.hand_in("phone")["drill"] == {"savings": True}
     devices = safe.devices

@@ -43,11 +43,11 @@ def make_devices(root: Path, port: int) -> dict[str, Any]:
 
 
 def _set_up(owners: Devices) -> str:
-    """Make the wallet and the offline device's pool of nonces; return the first address."""
+    """Make the wallet, and a drill of the offline device; return the first address."""
     safe = Safe(owners, is_warm=True)
     address = joins(safe)
     safe.export("--drill", at="phone")
-    terminal = safe.reads("sign", "--pool", "8")
+    terminal = safe.reads("sign")
     assert terminal.end() == 0, terminal.screen
     safe.hand_in("phone")
     for bundle in (safe.there, safe.back):

@@ -24,13 +24,7 @@ from assent._client.tokens.connections import Connections
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
 from cluster.errors import AuthenticationError
-from cluster.features.airgap.device.pool import Pools
-from cluster.io.storage.reading import read_chain
-from cluster.main.offline_node import premises
-from cluster.process import party as parties
-from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.release import RELEASE
-from cluster.protocol.records.offline import PoolRecord
 from cluster.protocol.wallets.backup import read_backup
 from curve import SecretScalar
 
@@ -189,29 +183,7 @@ def test_every_device_has_completed_the_backup_that_set_up_named(stored):
         assert read_backup(devices.place(name).backup_file("savings").read_bytes())[1].may_receive, name
 
 
-def test_the_offline_pool_gives_the_nonces_that_the_coordinator_has(stored):
-    devices, _ = stored
-    [status] = devices.told("offline", "offline", "status", passphrase=True)["wallets"]
-    assert status["pool"] == {"left": 8, "size": 8}
-    rows = read_chain(devices.place("home").beside("coordinator").database).rows
-    [published] = [
-        decode(row.record.body, PoolRecord).pool.letter for row in rows if row.record.kind == "pool"
-    ]
-    place = devices.place("offline")
-    seed = parties.unseal_seed(place, (devices.root / "offline.passphrase").read_bytes().strip())
-    with parties.opened(place, "node") as party, premises(party, party.keys(seed)) as offline:
-        [wallet] = offline.node.keygen.wallets.values()
-        pool = Pools(offline.vault, offline.drawer, offline.chain, offline.node.keygen.wallets).find(
-            wallet.wallet_id, offline.node.heads.lineage
-        )
-        next_seed = offline.vault.unseal(wallet.wallet_id, pool.sealed)
-        for _ in range(pool.size):
-            nonce, next_seed = offline.vault._drawn(wallet, next_seed)
-            assert nonce.pubnonces[0] in published
-            nonce.wipe()
-
-
-def test_the_offline_device_signs_a_drill_and_keeps_its_pool(stored):
+def test_the_offline_device_signs_a_drill_and_has_no_pool_left(stored):
     devices, facts = stored
     there, back = str(devices.root / "there.bundle"), str(devices.root / "back.bundle")
 
@@ -224,8 +196,7 @@ def test_the_offline_device_signs_a_drill_and_keeps_its_pool(stored):
     devices.told("offline", "offline", "sign", there, "--out", back, passphrase=True)
     assert devices.told("phone", "offline", "import", back)["drill"] == {"savings": True}
     until("the signer has answered", lambda: not unanswered())
-    [status] = devices.told("offline", "offline", "status", passphrase=True)["wallets"]
-    assert status["pool"] == {"left": 8, "size": 8}
+    assert not list(devices.place("offline").path.glob("pool-*"))
 
 
 def test_the_waiting_payment_is_finished_on_the_stored_chain(stored):

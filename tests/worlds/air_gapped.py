@@ -11,13 +11,15 @@ from worlds.spends import STRANGER, payment
 from cluster.features.airgap.device.attend import RunOptions, process_bundle
 from cluster.features.airgap.device.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.errors import bundle_error
+from cluster.features.airgap.device.held_nonces import HeldNonces
 from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.airgap.device.members import follow_links
 from cluster.features.airgap.device.round_trip import OfflineRun, RunContext, VerifiedBundle
 from cluster.io.settings.files import profile_of_texts
 from cluster.main.node_features import NODE_FEATURES
+from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode, seal_message, stored_message
-from cluster.protocol.messages.offline import ROUND_TRIP_MS, BundleAsk
+from cluster.protocol.messages.offline import ROUND_TRIP_MS, BundleAsk, Outcome
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.table import note, read
@@ -37,17 +39,27 @@ class PowerCut(Exception):
 
 @dataclass
 class Keeper:
-    """The scripted owner of an air-gapped signer, with the pool words on paper and the nonce pool files."""
+    """The scripted owner of an air-gapped signer, and the memory of its running command."""
 
     yes: bool = True
     accepts: bool = False
-    paper: str = ""
-    pools: dict = field(default_factory=dict)
     screen: list = field(default_factory=list)
     asked: int = 0
     writes_left: int = -1
     """The number of disk writes before the power fails; negative for never."""
     visit: OfflineRun | None = None
+    held: HeldNonces | None = None
+    asleep_ms: int = 0
+    jumped_ms: int = 0
+    copies: list = field(default_factory=list)
+    """The kernel's unread reports that this machine was copied."""
+
+    def hold_nonces(self, world):
+        def clock():
+            return Now(world.now.wall_ms + self.jumped_ms, world.now.monotonic_ms, self.asleep_ms)
+
+        self.held = self.held or HeldNonces(clock, lambda: bool(self.copies and self.copies.pop()))
+        return self.held
 
     def tell(self, text):
         self.screen.append(text)
@@ -62,9 +74,6 @@ class Keeper:
         self.asked += 1
         return Answer(ticket.request_id, self.yes, request_number(ticket.request_id))
 
-    def pool_words(self, words):
-        return words == self.paper
-
     def wants_wallet(self, plan, question):
         return self.yes
 
@@ -77,13 +86,6 @@ class Keeper:
     def votes(self, change, now):
         self.asked += 1
         return self.yes
-
-    def read(self, wallet_id):
-        return self.pools.get(wallet_id, b"")
-
-    def write(self, wallet_id, data):
-        self.power()
-        self.pools[wallet_id] = data
 
     def power(self):
         self.writes_left -= 1
@@ -143,9 +145,9 @@ class SafeWorld(PolicedWorld):
         )
         keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
-        answer = process_bundle(keeper.visit, keeper, RunOptions(**wishes))
-        for pool in keeper.visit.pools.moved.values():
-            keeper.paper = pool.words
+        answer = process_bundle(
+            keeper.visit, keeper, RunOptions(**{"held": keeper.hold_nonces(self), **wishes})
+        )
         return answer and wrap(AnswerEnvelope(answer))
 
     def premises(self, name, *rescuers):
@@ -168,12 +170,24 @@ class SafeWorld(PolicedWorld):
                     assert met == kept.session_id, "a nonce met two sessions"
 
         return RunContext(
-            node, vault, judge, chain, keeper, commit, self.entropy, lambda: self.premises(name, *rescuers)
+            node, vault, judge, chain, commit, self.entropy, lambda: self.premises(name, *rescuers)
         )
 
     def round_trip(self, view=None, *names, **wishes):
         answer = self.visit(self.export(view, *names), *names[:1], **wishes)
         return answer and self.hand_in(answer)
+
+    def visit_in_turn(self, view, *names):
+        """Make round trips in the coordinator's order until a request is signed, and return the signers visited."""
+        visited = []
+        for _ in range(2 * len(names)):
+            visited.append(names[0])
+            told = self.round_trip(view, *names)
+            if told.outcome is not Outcome.NEXT_SIGNER:
+                break
+            names = [self.roster.name_of(node) for node in told.nodes]
+        assert told.outcome is Outcome.FINAL and self.is_paid(view)
+        return visited
 
     def online_owners(self, charter):
         """Make the owners of the online nodes agree to the wallet and confirm their backups."""

@@ -10,6 +10,7 @@ import os
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 
 from assent._client.airgap.cooldowns import Cooldown, carried_cooldowns, policy_news
 from assent._client.airgap.relay import Relay
@@ -35,7 +36,15 @@ from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage, Verdict
-from cluster.protocol.messages.offline import BundleAnswer, BundleAsk, BundleReply, Drilled, Outcome, Reserved
+from cluster.protocol.messages.offline import (
+    Bundle,
+    BundleAnswer,
+    BundleAsk,
+    BundleReply,
+    Drilled,
+    Outcome,
+    Reserved,
+)
 from cluster.protocol.requests.drills import proves_alone
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.roster.roster import Roster
@@ -44,7 +53,9 @@ __all__ = [
     "DrillChecked",
     "ExportedBundle",
     "ImportedAnswer",
+    "NextTrip",
     "SignedByOffline",
+    "SignerStep",
     "answered_request",
     "export_bundle",
     "import_answer",
@@ -58,6 +69,14 @@ _RESTART_S = 10.0
 _POLL_S = 0.3
 _CHALLENGE_FILE = "offline-drill"
 _KEYGEN_KINDS = frozenset({Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE2, Kind.RECOVERY_ACK, Kind.KEYGEN_FAULT})
+
+
+class SignerStep(StrEnum):
+    """What one of several air-gapped signers does with a payment's bundle."""
+
+    WAIT = "wait"
+    SIGN = "sign"
+    FINISH = "finish"
 
 
 class DrillChecked(Event, frozen=True):
@@ -89,6 +108,7 @@ class ExportedBundle:
         refusals: a warning for each node on which the payment, or one of its payees, was refused.
         approvers: the online nodes whose nonces it carries.
         cooldowns: how far the signer's own looser policies have waited.
+        step: what the signer does with it, if several air-gapped signers must sign.
     """
 
     content: bytes
@@ -104,6 +124,7 @@ class ExportedBundle:
     cooldowns: tuple[Cooldown, ...] = ()
     approvers: tuple[str, ...] = ()
     refusals: tuple[str, ...] = ()
+    step: SignerStep | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,18 +140,33 @@ class SignedByOffline:
 
 
 @dataclass(frozen=True, slots=True)
+class NextTrip:
+    """A payment's next bundle. It is for the first of the air-gapped `signers`, and only `coordinator` can make it."""
+
+    signers: tuple[str, ...]
+    coordinator: bytes
+
+    def describe(self, answered: str) -> str:
+        """Return what follows from the answer of the signer `answered`."""
+        if answered == self.signers[0]:
+            return f"Another device is away or has lost its nonces, so {answered} must sign again."
+        return f"The answer of {answered} is taken; {self.signers[0]} is next."
+
+
+@dataclass(frozen=True, slots=True)
 class ImportedAnswer:
     """The result of delivering an air-gapped signer's answer to a coordinator.
 
     `signed` is the final transaction, if the answer completed one. If the answer held test signatures, `drill`
     says for each wallet name whether the signature was valid. `concerns_nodes` is True if the answer helped
-    a change of nodes.
+    a change of nodes. `next_trip` is set if the payment needs another bundle.
     """
 
     signer: str
     drill: Mapping[str, bool]
     signed: SignedByOffline | None
     concerns_nodes: bool = False
+    next_trip: NextTrip | None = None
 
     def check_drill(self) -> None:
         """Raise NoQuorum if the air-gapped signer failed the drill (test signature) for any wallet."""
@@ -143,7 +179,12 @@ class ImportedAnswer:
 
 
 def export_bundle(
-    relay: Relay, signers: Sequence[str], request_prefix: str, *, drill: bool
+    relay: Relay,
+    signers: Sequence[str],
+    request_prefix: str,
+    *,
+    drill: bool,
+    coordinator: bytes | None = None,
 ) -> ExportedBundle:
     """Fetch a bundle (file of messages) from the coordinators, to carry to an air-gapped signer.
 
@@ -153,12 +194,13 @@ def export_bundle(
         request_prefix: the first hex digits of the id of the signing request to include. If it is empty,
             the bundle holds the signer's other pending messages instead.
         drill: also ask for a test signature over a new challenge. Earlier challenges become invalid.
+        coordinator: the only coordinator to ask, if any.
     """
     identities = tuple(_identity(name, relay.roster) for name in signers)
     challenge = os.urandom(32) if drill else None
     if challenge is not None:
         write_private(relay.datadir.path / _CHALLENGE_FILE, challenge)
-    request = BundleAsk(identities, request_prefix, challenge)
+    request = BundleAsk(identities, request_prefix, challenge, coordinator=coordinator)
     return _verified_bundle(request, relay.ask(request), relay)
 
 
@@ -192,6 +234,10 @@ def import_answer(
         progress(event)
     if reply.outcome is Outcome.FINAL:
         return ImportedAnswer(signer, drill, _signed(header, reply.transaction))
+    if reply.outcome is Outcome.NEXT_SIGNER:
+        return ImportedAnswer(
+            signer, drill, None, next_trip=_next_trip(reply, header.addressee, relay.roster)
+        )
     # A node that does not approve yet, as after a restart, does not show the coordinator that its nonces are new.
     if (
         reply.outcome is Outcome.AWAITED
@@ -212,6 +258,13 @@ def import_answer(
             code="keygen-failed",
         )
     return next_keygen_bundle(relay, header.sender)
+
+
+def _next_trip(reply: BundleReply, coordinator: bytes, roster: Roster) -> NextTrip:
+    named = signer_names(roster)
+    if len(reply.nodes) < 2 or not named.keys() >= set(reply.nodes):
+        raise Misbehaviour("the coordinator named unknown air-gapped signers", code="malformed-reply")
+    return NextTrip(tuple(named[node] for node in reply.nodes), coordinator)
 
 
 def next_keygen_bundle(relay: Relay, signer: bytes) -> ExportedBundle:
@@ -299,7 +352,17 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, relay: Relay) -> Ex
         cooldowns,
         tuple(roster.name_of(report.header.sender) for report in reports if _has_nonces(report)),
         refusals=refusal_warnings(header.request_id, bundle, messages, roster),
+        step=_step(bundle),
     )
+
+
+def _step(bundle: Bundle) -> SignerStep | None:
+    if not bundle.offline or not bundle.quorums:
+        return None
+    known = len(bundle.quorums[0].nonces)
+    if known == len(bundle.offline):
+        return SignerStep.FINISH
+    return SignerStep.SIGN if known else SignerStep.WAIT
 
 
 def _has_nonces(report: Message) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass
-from typing import ClassVar, Literal
+from typing import Literal
 
 from assent._device.airgap.kept_bundles import keep_bundle
 from assent._device.airgap.signer import AirGappedSigner
@@ -13,7 +13,7 @@ from assent._device.directory.setup_progress import delete_progress, load_progre
 from assent._device.joining.approved_plan import accept_approved, forget_approved
 from assent._device.joining.openings import delete_openings
 from assent._device.policies.profile_files import profile_of
-from assent.events import Event, Level, Progress
+from assent.events import Event, Progress
 from cluster.errors import ConfigError, one_line
 from cluster.features.airgap.device.attend import RunOptions, process_bundle
 from cluster.features.airgap.device.members import follow_links
@@ -39,9 +39,9 @@ from cluster.signer.node.owner_commands import PolicyProposed
 from policy.linting.offline import offline
 from taproot import RECEIVE, WalletPath
 
-__all__ = ["BundleResult", "NodeNotice", "PoolChanged", "WalletReady", "answer_bundle", "policy_proposal"]
+__all__ = ["BundleResult", "NodeNotice", "WalletReady", "answer_bundle", "policy_proposal"]
 
-State = Literal["signed", "refused", "answered", "done"]
+State = Literal["signed", "waiting", "refused", "answered", "done"]
 
 
 class NodeNotice(Event, frozen=True):
@@ -52,26 +52,6 @@ class NodeNotice(Event, frozen=True):
     def describe(self) -> str:
         """Return the node's notice as one line, with control characters escaped."""
         return f"notice: {one_line(self.text)}"
-
-
-class PoolChanged(Event, frozen=True):
-    """Event: an air-gapped signer created or used its pool of pre-generated signing nonces.
-
-    `words` is a two-word checksum of the pool's new state, which the owner writes on paper. Different words
-    later reveal that an old copy of the pool was restored.
-    """
-
-    level: ClassVar[Level] = Level.WARNING
-    wallet: str
-    remaining: str
-    words: str
-
-    def describe(self) -> str:
-        """Return a message with the nonces left in the pool, and the two words that the owner must write down."""
-        return (
-            f"nonce pool of wallet {self.wallet}: {self.remaining}\n"
-            f"  On your paper, strike out its last pool words and write: {self.words}"
-        )
 
 
 class WalletReady(Event, frozen=True):
@@ -93,8 +73,8 @@ class BundleResult:
     """What an air-gapped signer did with one bundle (file of messages from an online device).
 
     Attributes:
-        state: `signed` or `refused` for a payment, `answered` for any other reply, or `done` if no reply
-            is needed.
+        state: `signed`, `refused` or `waiting` (for a second bundle) for a payment, `answered` for any
+            other reply, or `done` if no reply is needed.
         answer: the reply to carry back to an online device.
         signer: this device's name in the roster.
         request_id: the id of the signing request in the bundle, or `NO_ID`.
@@ -153,16 +133,23 @@ def answer_bundle(
             try:
                 answer = process_bundle(run, owner_for(signer, _paired_charters(party)), wishes)
             finally:
-                _report_changes(run, progress)
+                _report_notices(run, progress)
             signer.refresh_backups(progress)
             if wishes.is_joining and len(complete) == len(run.node.keygen.wallets):
                 complete = _without_newest(complete, run)
             new = (wallet for key, wallet in run.node.keygen.wallets.items() if key not in complete)
             addresses = _finish_pairing(party.datadir, new, run.node.members.roster_store.history, progress)
-    state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
     return BundleResult(
-        state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
+        _state(run, answer), answer, party.config.name, verified.header.request_id, len(run.signed), addresses
     )
+
+
+def _state(run: OfflineRun, answer: SignedMessage | None) -> State:
+    if run.signed:
+        return "signed"
+    if run.held:
+        return "waiting"
+    return "refused" if run.verdict else "answered" if answer else "done"
 
 
 def _without_newest(complete: Mapping[bytes, Wallet], run: OfflineRun) -> dict[bytes, Wallet]:
@@ -214,12 +201,10 @@ def _paired_charters(party: Party) -> frozenset[bytes]:
     return frozenset(tries(decode(decode(pairing.agreed.plan, Plan).charter, Charter), party.need_roster()))
 
 
-def _report_changes(run: OfflineRun, progress: Progress) -> None:
+def _report_notices(run: OfflineRun, progress: Progress) -> None:
     for notice in run.notices:
         if not notice.code:  # a notice with a code is an alarm, which the owner has already seen
             progress(NodeNotice(notice.text))
-    for wallet_id, pool in run.pools.moved.items():
-        progress(PoolChanged(run.node.keygen.wallets[wallet_id].charter.name, pool.left, pool.words))
 
 
 def _finish_pairing(

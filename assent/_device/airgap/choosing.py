@@ -23,15 +23,21 @@ class _Found:
     made_at_ms: int
 
 
-def unanswered_bundles(contents: Sequence[Content], me: bytes) -> list[BundleEnvelope]:
+def unanswered_bundles(
+    contents: Sequence[Content], me: bytes, only: bytes | None = None
+) -> list[BundleEnvelope]:
     """Return the bundles for the signer `me` that have no answer among `contents`, the newest first.
 
-    Leave out those that a newer one replaces or shows to be expired. Raise UsageError if none is left.
+    Leave out those that a newer one replaces or shows to be expired, and with `only` those of other requests.
+    Raise UsageError if none is left.
     """
     bundles = sorted(_bundles(contents), key=lambda found: -found.made_at_ms)
-    own = [found for found in bundles if found.header.addressee == me]
+    own = [
+        found for found in bundles if found.header.addressee == me and only in {None, found.header.request_id}
+    ]
     if not own:
         fault = "its bundles are for another signer or wallet" if bundles else "it has no bundle or QR image"
+        fault = fault if only is None else "it has no bundle of the waiting payment"
         raise UsageError(f"{fault}; export one to this folder on an online device", code="no-images")
     answered, newest = set(_answered(contents, me)), dict[bytes, _Found]()
     for found in own:

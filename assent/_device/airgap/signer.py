@@ -14,7 +14,6 @@ from assent.events import Event, Level, Progress, ignore
 from cluster.admin.facts import called, findable_index
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import Refused, StateError, one_line
-from cluster.features.airgap.device.pool import Pools, StoredPool
 from cluster.features.airgap.device.round_trip import RunContext
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
@@ -30,7 +29,6 @@ from taproot import RECEIVE, WalletPath
 __all__ = [
     "AirGappedSigner",
     "BackupNotice",
-    "PoolStatus",
     "SignerStatus",
     "WalletAddress",
     "WalletStatus",
@@ -60,24 +58,11 @@ class WalletAddress:
 
 
 @dataclass(frozen=True, slots=True)
-class PoolStatus:
-    """The state of an air-gapped signer's pre-generated signing nonces: `left` of `size` are unused.
-
-    `summary` is the same information as text for the user.
-    """
-
-    left: int
-    size: int
-    summary: str
-
-
-@dataclass(frozen=True, slots=True)
 class WalletStatus:
-    """One wallet on an air-gapped signer: how far its creation has got, and any pre-generated nonces left."""
+    """One wallet on an air-gapped signer, and how far its creation has got."""
 
     name: str
     stage: Stage
-    pool: PoolStatus | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,28 +127,9 @@ class AirGappedSigner:
         refresh_backups(self.party, node, judge, lambda wallet, text: progress(BackupNotice(wallet, text)))
 
     def status(self) -> SignerStatus:
-        """Return the signer's wallets and pending policy changes.
-
-        This also destroys any pre-generated nonces that were restored from an old copy of the disk, since they
-        may have been used.
-        """
-        node, pools = (
-            self.premises.node,
-            Pools(
-                self.premises.vault,
-                self.premises.drawer,
-                self.premises.chain,
-                self.premises.node.keygen.wallets,
-            ),
-        )
-        wallets = tuple(
-            WalletStatus(
-                plan.charter.name,
-                plan.stage,
-                _pool_status(pools.find(plan.charter.wallet_id, node.heads.lineage)),
-            )
-            for plan in node.keygen.plans.values()
-        )
+        """Return the signer's wallets and pending policy changes."""
+        node = self.premises.node
+        wallets = tuple(WalletStatus(plan.charter.name, plan.stage) for plan in node.keygen.plans.values())
         return SignerStatus(wallets, tuple(change.terms.id for change in node.policies.own.pending.values()))
 
     def _complete_wallet(self, name: str) -> Wallet:
@@ -199,7 +165,3 @@ def open_signer(
 
 def _address_at(wallet: Wallet, path: WalletPath) -> WalletAddress:
     return WalletAddress(wallet.charter.name, wallet.public.address(path), path)
-
-
-def _pool_status(pool: StoredPool | None) -> PoolStatus | None:
-    return None if pool is None else PoolStatus(pool.size - pool.used, pool.size, pool.left)

@@ -33,7 +33,12 @@ def own_request(datadir: DataDir, prefix: str) -> RequestShown | None:
 
 
 def export_request(
-    relay: Relay, signers: Sequence[str], prefix: str, *, drill: bool = False
+    relay: Relay,
+    signers: Sequence[str],
+    prefix: str,
+    *,
+    drill: bool = False,
+    coordinator: bytes | None = None,
 ) -> ExportedBundle:
     """Export a payment's bundle. An error names the cause that this device's node knows, if it knows one."""
     request = own_request(relay.datadir, prefix)
@@ -44,7 +49,7 @@ def export_request(
             code="invalid-payment",
         )
     try:
-        return export_bundle(relay, signers, prefix, drill=drill)
+        return export_bundle(relay, signers, prefix, drill=drill, coordinator=coordinator)
     except ClusterError as error:
         if request is not None and error.code in ("awaiting-approval", "unknown-id"):
             with suppress(ClusterError):
@@ -52,6 +57,8 @@ def export_request(
                     error.args = (f"no bundle was exported: {cause}",)
                 elif request.decision == "ask" and error.code == "awaiting-approval":
                     error.args = (f"{error}; approve it here with `assent approve {request.id[:16]}`",)
+        if signers and error.code == "awaiting-approval":
+            error.args = (f"{error}; name any other air-gapped signer that must sign with --with",)
         raise
 
 

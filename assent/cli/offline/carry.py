@@ -7,7 +7,8 @@ from pathlib import Path
 import click
 
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.options import air_gapped_option
+from assent.cli.options import air_gapped_option, cosigners_option
+from cluster.errors import UsageError
 
 
 @click.command(short_help="Make a payment's whole round trip (online device).")
@@ -22,7 +23,8 @@ from assent.cli.options import air_gapped_option
     help="Folder on the drive that you carry to the air-gapped signer and back.",
 )
 @air_gapped_option
-def carry(call: Call, *, request: str, out: Path, to: str) -> None:
+@cosigners_option
+def carry(call: Call, *, request: str, out: Path, to: str, others: tuple[str, ...]) -> None:
     """Approve a waiting payment, export it, wait for the air-gapped signer's answer, and finish the payment.
 
     ID is as for `assent approve`. The request may also be a bump, a cancellation, a rescue or part of a move. The
@@ -34,4 +36,6 @@ def carry(call: Call, *, request: str, out: Path, to: str) -> None:
     """
     from assent.cli.offline.carrying import carry_request
 
-    carry_request(call, request, out, to)
+    if others and not to:
+        raise UsageError("--with needs --to", code="missing-option")
+    carry_request(call, request, out, (to, *others) if to else ())

@@ -49,17 +49,17 @@ def pay_by_folder(call: Call, command: PaymentCommand, order: Order, folder: Pat
         payment = CarriedPayment(holder, start_payment(holder, order))
         if isinstance(requested := payment.request(), PaymentResult):
             return requested
-        trip = _trip(call, _relay(call, holder), folder, requested, "")
+        trip = _trip(call, _relay(call, holder), folder, requested, ())
         trip.is_requester = True
         return _pay(trip, payment)
 
 
-def carry_request(call: Call, typed_id: str, folder: Path, signer: str) -> None:
+def carry_request(call: Call, typed_id: str, folder: Path, signers: tuple[str, ...]) -> None:
     """Make the round trip of an open request. Broadcast its transaction if this device's client requested it."""
     call = prepared(call, folder)
     prefix = request_prefix(call.locate(), typed_id)
     if (attempt := find_wanted(call.locate("client"), prefix)) is None:
-        _carry_for_another(call, prefix, folder, signer)
+        _carry_for_another(call, prefix, folder, signers)
         return
     with paying(call, attempt.wallet, wait_s=0, confirms=False) as command:
         command.note_stored(attempt.payment_id, was_paid=attempt.was_broadcast)
@@ -69,13 +69,13 @@ def carry_request(call: Call, typed_id: str, folder: Path, signer: str) -> None:
             result = payment.finish()
         else:
             request_id = bytes.fromhex(info.request_id)
-            trip = _trip(call, _relay(call, command), folder, request_id, signer)
+            trip = _trip(call, _relay(call, command), folder, request_id, signers)
             trip.is_requester = info.origin is Origin.TERMINAL  # a phone or a program may be a thief's
             result = _pay(trip, payment)
         print_payment(call.output, result)
 
 
-def _carry_for_another(call: Call, prefix: str, folder: Path, signer: str) -> None:
+def _carry_for_another(call: Call, prefix: str, folder: Path, signers: tuple[str, ...]) -> None:
     if (request := own_request(call.locate(), prefix)) is None:
         raise UsageError(
             f"this device knows no request {prefix[:16]}; `assent offline export` lists the open ones",
@@ -83,7 +83,7 @@ def _carry_for_another(call: Call, prefix: str, folder: Path, signer: str) -> No
         )
     try:
         signed = _run(
-            _trip(call, Relay.through_node(call.locate()), folder, bytes.fromhex(request.id), signer)
+            _trip(call, Relay.through_node(call.locate()), folder, bytes.fromhex(request.id), signers)
         )
     except RequestOver as over:
         ended = own_request(call.locate(), request.id)
@@ -99,10 +99,11 @@ def _relay(call: Call, command: PaymentCommand) -> Relay:
     return Relay.through_node(call.locate()) if is_node else Relay.through_client(command.unlock())
 
 
-def _trip(call: Call, relay: Relay, folder: Path, request_id: bytes, signer: str) -> RoundTrip:
+def _trip(call: Call, relay: Relay, folder: Path, request_id: bytes, signers: tuple[str, ...]) -> RoundTrip:
     words = ["assent", "offline", "carry", request_id.hex()[:16], "--out", str(folder)]
-    resume = one_line(shlex.join([*words, *(["--to", signer] if signer else [])]))
-    return RoundTrip(OnePassphrase.of(call), relay, folder, request_id, (signer,) if signer else (), resume)
+    for index, name in enumerate(signers):
+        words += ["--with" if index else "--to", name]
+    return RoundTrip(OnePassphrase.of(call), relay, folder, request_id, signers, one_line(shlex.join(words)))
 
 
 def _pay(trip: RoundTrip, payment: CarriedPayment) -> PaymentResult:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import click
 
-from assent._client.airgap.bundles import ExportedBundle, export_bundle
+from assent._client.airgap.bundles import ExportedBundle, SignerStep, export_bundle
 from assent._client.airgap.statements import CarriedStatements
 from assent._device.airgap.trip_checks import export_request, trip_warnings
 from assent._device.inbox.request_prefix import request_prefix
@@ -17,7 +17,7 @@ from assent.cli.drive.step_lines import there_line
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
-from assent.cli.options import air_gapped_option
+from assent.cli.options import air_gapped_option, cosigners_option
 from assent.events import Level
 from cluster.errors import UsageError, one_line
 from cluster.protocol.requests.match_words import request_words
@@ -29,16 +29,7 @@ from cluster.protocol.requests.subject import request_number
 @passphrase_options
 @click.argument("request", metavar="[ID]", default="")
 @air_gapped_option
-@click.option(
-    "--with",
-    "others",
-    multiple=True,
-    metavar="NAME",
-    help=(
-        "If several air-gapped signers must sign this request, name each additional signer here "
-        "(repeatable). Name the first with --to."
-    ),
-)
+@cosigners_option
 @click.option(
     "--drill",
     is_flag=True,
@@ -98,7 +89,12 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
     command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
     if request_id is None and signer in air_gapped_names(call.locate()):
         call.output.talk(there_line(bundle.content, "the bundle", signer))
-    call.output.talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
+    if bundle.step is SignerStep.FINISH:
+        call.output.talk(f"Next, take the bundle back to {signer}, and press Enter in its waiting window.")
+    else:
+        call.output.talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
+    if bundle.step is not None:
+        facts["step"] = bundle.step
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")
 
@@ -117,6 +113,10 @@ def describe_bundle(call: Call, bundle: ExportedBundle) -> dict[str, object]:
         talk(
             f"  import the answer by {until}; until then, the online nodes that approved must not restart or sleep"
         )
+        if bundle.step is SignerStep.WAIT:
+            talk(
+                f"  if {signer} then waits for a second bundle, leave its window open and the computer awake"
+            )
         for warning in trip_warnings(call.locate(), bundle):
             talk(f"WARNING: {warning}", Level.WARNING)
         facts |= {"request_id": request_id.hex(), "match_words": words, "number": number}

@@ -34,13 +34,13 @@ def folder_of_bundles(call: Call, taking: Taking) -> Path | None:
     return taking.sources[0]
 
 
-def bundle_in(call: Call, folder: Path) -> SignedMessage:
-    """Return the folder's newest unanswered bundle for this signer. Raise UsageError if it has none."""
+def bundle_in(call: Call, folder: Path, request_id: bytes | None = None) -> SignedMessage:
+    """Return the folder's newest unanswered bundle for this signer, and for any `request_id`. Raises UsageError."""
     contents = list(_contents(call, folder).values())
     with opened(call.locate(may_be_pending=True), "node") as party:
         me = party.part.identity
     try:
-        newest, *older = unanswered_bundles(contents, me)
+        newest, *older = unanswered_bundles(contents, me, request_id)
     except UsageError as error:
         raise UsageError(f"{folder}: {error}", code=error.code) from None
     if older:

@@ -7,7 +7,14 @@ from pathlib import Path
 import click
 from msgspec.structs import replace
 
-from assent._client.airgap.bundles import ExportedBundle, answered_request, import_answer, next_keygen_bundle
+from assent._client.airgap.bundles import (
+    ExportedBundle,
+    NextTrip,
+    answered_request,
+    import_answer,
+    next_keygen_bundle,
+)
+from assent._device.airgap.trip_checks import export_request
 from assent._device.joining.exchange import after_online_nodes, is_from_ended_set_up
 from assent._device.joining.steps import is_last_answer
 from assent.cli.call import Call, common, passphrase_options
@@ -29,6 +36,9 @@ from cluster.features.airgap.device.envelope import (
 from cluster.io.presence import is_dir
 from cluster.protocol.messages.kinds import SignedMessage
 
+_Due = dict[bytes, NextTrip]
+"""The requests that need another bundle, by id."""
+
 
 @click.command("import", short_help="Read the signer's answer and finish the payment (online device).")
 @common
@@ -43,8 +53,8 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
 
     SOURCE may also be a folder. The command then imports every answer in it, and fails if any of them fails.
 
-    Creating a wallet takes several exchanges with the signer. In that case, this command outputs the next
-    bundle (a file or QR codes) to carry to the signer.
+    Creating a wallet, or paying with several air-gapped signers, takes several exchanges. In that case, this
+    command outputs the next bundle (a file or QR codes) to carry to a signer.
 
     \b
     Examples:
@@ -52,7 +62,10 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
       assent offline import --camera
     """
     if (folder := folder_of_bundles(call, taking)) is None:
-        _take(call, giving, unwrap(take(call, taking)))
+        due: _Due = {}
+        call = OnePassphrase.of(call)
+        _take(call, giving, unwrap(take(call, taking)), due)
+        _export_next(call, giving, due)
     else:
         _take_all(OnePassphrase.of(call), Giving(folder) if giving == Giving() else giving, folder)
 
@@ -74,29 +87,39 @@ def _take_all(call: Call, giving: Giving, folder: Path) -> None:
     answers = answers_in(call, folder)
     results: list[Facts] = []
     failed: dict[str, ClusterError] = {}
+    due: _Due = {}
     for file, content in answers.items():
         output = _FileOutput(as_json=call.output.as_json, verbose=call.output.verbose)
         output.talk(f"Importing {one_line(str(file))}")
         try:
-            _take(replace(call, output=output), giving, content)
+            _take(replace(call, output=output), giving, content, due)
         except ClusterError as error:
             if len(answers) == 1:
                 raise
             report_error(output, error)
             failed[file.name] = error
         results.append({"file": str(file), "result": output.facts})
+    output = _FileOutput(as_json=call.output.as_json, verbose=call.output.verbose)
+    _export_next(replace(call, output=output), giving, due)
     for first in failed.values():
         tally = f"{len(answers) - len(failed)} of {len(answers)} answers succeeded"
         first.args = (one_line(f"{tally}; see above for {', '.join(failed)}, and delete any that is old"),)
         first.facts = {"answers": results}
         raise first
-    call.output.give({"answers": results}, "")
+    call.output.give({"answers": results} | ({"next": output.facts} if due else {}), "")
 
 
-def _take(call: Call, giving: Giving, content: Content) -> None:
+def _export_next(call: Call, giving: Giving, due: _Due) -> None:
+    for request_id, trip in due.items():
+        with open_relay(call) as relay:
+            bundle = export_request(relay, trip.signers, request_id.hex(), coordinator=trip.coordinator)
+        give_bundle(call, giving, bundle)
+
+
+def _take(call: Call, giving: Giving, content: Content, due: _Due) -> None:
     match content:
         case AnswerEnvelope(answer=answer):
-            _import(call, giving, answer)
+            _import(call, giving, answer, due)
         case ParticipantEnvelope(said=reply):
             signer = pairing_relay.hand_in(call, giving, reply)
             if signer is not None:
@@ -123,7 +146,7 @@ def _end_set_up(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
     call.output.give(facts, "")
 
 
-def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
+def _import(call: Call, giving: Giving, answer: SignedMessage, due: _Due) -> None:
     request_id = answered_request(answer)
     was_broadcast = request_id is not None and check_request_wanted(call, request_id.hex())
     with open_relay(call) as relay:
@@ -142,9 +165,13 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
         else:
             give_bundle(call, giving, result, is_keygen=True)
         return
-    if result.signed is not None:
+    if request_id is not None and result.next_trip is not None:
+        call.output.talk(result.next_trip.describe(result.signer))
+        due[request_id] = result.next_trip
+    elif result.signed is not None:
         from assent.cli.offline.broadcast import finish_payment
 
+        due.pop(result.signed.request_id, None)
         finish_payment(call, result.signed, was_broadcast=was_broadcast)
     else:
         if result.concerns_nodes:

@@ -170,21 +170,6 @@ class OwnerPrompts:
             code="payment-mismatch",
         )
 
-    def pool_words(self, words: str) -> bool:
-        """Check for a restored disk by asking for the check words that the owner last wrote down.
-
-        The signer shows new words whenever it uses its pre-generated nonces. A disk restored from a backup
-        expects older words, and could reuse a nonce. Return True if the owner types `words` within three tries.
-        """
-        for tries_left in reversed(range(_TRIES)):
-            if click.prompt("The last pool words on your paper", err=True).lower().split() == words.split():
-                return True
-            if tries_left:
-                self.tell(
-                    f"These words do not match this disk. Tries left before its pool is destroyed: {tries_left}"
-                )
-        return False
-
     def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
         """Return True if the owner approves a proposed wallet, now or earlier during pairing."""
         if plan.digest in self.paired_charters:

@@ -16,6 +16,7 @@ from assent._client.airgap.bundles import (
     ExportedBundle,
     ImportedAnswer,
     SignedByOffline,
+    SignerStep,
     answered_request,
     import_answer,
 )
@@ -29,15 +30,15 @@ from assent.cli.offline.exporting import describe_bundle
 from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import carry_rows, people_in, request_rows
-from assent.events import Level
+from assent.events import Level, ignore
 from assent.node import Node, Signer
 from cluster.admin.pending import RequestShown
 from cluster.errors import ClusterError, NonceError, Refused, StateError, UsageError, Waiting, one_line
 from cluster.features.airgap.device.envelope import AnswerEnvelope, Content
 from cluster.io.presence import paths_in
 from cluster.process.lending import stored_token
-from cluster.protocol.messages.codec import open_inner
-from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.codec import header_of, open_inner
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.offline import BundleAnswer
 from cluster.protocol.requests.subject import request_number
 
@@ -57,7 +58,7 @@ class RoundTrip:
     """One request's round trip through a folder. It stores nothing of its own, so it can be repeated at any point.
 
     Attributes:
-        signers: the air-gapped signer's name, or nothing if there is only one.
+        signers: the air-gapped signers' names, led by the next to visit, or nothing if there is only one.
         resume: the command that resumes it.
         is_requester: the payment was entered on this device, so the owner need not copy its number from this screen.
         is_signed: says whether the requester has the signature, and raises if it no longer wants one.
@@ -75,6 +76,8 @@ class RoundTrip:
     _looked_at: float = 0.0
     _was_approved: bool = False
     _refusing: set[str] | None = None
+    _coordinator: bytes | None = None
+    _answers: dict[bytes, SignedMessage] = field(default_factory=dict)
 
     def run(self) -> SignedByOffline:
         """Return the signed transaction. Raise RequestOver if the request ends in another way."""
@@ -86,14 +89,18 @@ class RoundTrip:
         self._approve()
         result = folder.poll(pattern, self._import)
         while not isinstance(result, SignedByOffline):
+            if later := folder.poll(pattern, self._import):  # each air-gapped signer has its own file
+                result = later
+                continue
             bundle = self._export()
             self._step(2, f"write the bundle for {bundle.signer}")
             describe_bundle(self.call, bundle)
             file = folder.put(f"to-{bundle.signer}{self._suffix}", bundle.content)
             self.call.output.talk(f"Wrote the bundle to {one_line(str(file))}.")
-            self._step(
-                3, f"take the drive to {bundle.signer}, run `assent offline sign FOLDER`, and bring it back"
-            )
+            action = "run `assent offline sign FOLDER`"
+            if bundle.step is SignerStep.FINISH:
+                action = "press Enter in its waiting window"
+            self._step(3, f"take the drive to {bundle.signer}, {action}, and bring it back")
             self.call.output.talk(f"Waiting for the answer. After Ctrl-C, `{self.resume}` goes on from here.")
             result = folder.wait(pattern, self._import, self._check_if_due)
         return result
@@ -220,7 +227,9 @@ class RoundTrip:
         while True:
             self._approve()
             try:
-                return export_request(self.relay, self.signers, self.request_id.hex())
+                return export_request(
+                    self.relay, self.signers, self.request_id.hex(), coordinator=self._coordinator
+                )
             except Waiting as waiting:
                 request = self._own()
                 if request is not None and obstacle(self.relay.datadir, request):
@@ -241,22 +250,38 @@ class RoundTrip:
         """Import the signer's `no` before the owner is asked, whose approval may complete an online quorum."""
         if isinstance(content, AnswerEnvelope) and answered_request(content.answer) == self.request_id:
             answer = open_inner(content.answer, Kind.BUNDLE_ANSWER).body
-            if isinstance(answer, BundleAnswer) and not answer.signed:
+            if isinstance(answer, BundleAnswer) and not answer.signed and not answer.held:
                 with suppress(NonceError, Waiting):  # `_import` reports these
                     import_answer(self.relay, content.answer, self.call.output.report)
 
-    def _import(self, content: Content) -> SignedByOffline | ClusterError | None:
-        """Import this request's answer. Return the error if the trip may have to be repeated with a new bundle."""
+    def _import(self, content: Content) -> SignedByOffline | ImportedAnswer | ClusterError | None:
+        """Import this request's answer. Any result but a transaction or None calls for a new bundle."""
         if not isinstance(content, AnswerEnvelope) or (answered := answered_request(content.answer)) is None:
             return None
         if answered != self.request_id:
             raise UsageError(f"it answers another request, {answered.hex()[:16]}", code="wrong-request")
         self._check()  # the payment may have been withdrawn or refused a moment ago
         self._step(4, f"import the answer, and finish the {self._what}")
+        self._repeat_other_answers(content.answer)
+        self._coordinator = None
         try:
             result = import_answer(self.relay, content.answer, self.call.output.report)
         except (NonceError, Waiting) as error:
             cause = error.facts.get("cause", error)
             self.call.output.talk(f"{cause}; a new bundle follows", Level.WARNING)
             return error
-        return result.signed if isinstance(result, ImportedAnswer) else None
+        if not isinstance(result, ImportedAnswer):
+            return None
+        if (trip := result.next_trip) is not None:
+            self.signers, self._coordinator = trip.signers, trip.coordinator
+            self.call.output.talk(trip.describe(result.signer))
+            return result
+        return result.signed
+
+    def _repeat_other_answers(self, answer: SignedMessage) -> None:
+        """Import the other signers' last answers again, since a coordinator that has restarted lacks them."""
+        signer = header_of(answer.letter).sender
+        self._answers[signer] = answer
+        for other in (earlier for sender, earlier in self._answers.items() if sender != signer):
+            with suppress(ClusterError):
+                import_answer(self.relay, other, ignore)

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from assent._client.parsing.values import script_of
-from assent._device.airgap.signer import WalletStatus, open_signer
+from assent._device.airgap.signer import open_signer
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import UsageError
 from cluster.protocol.wallets.backup_paper import qr_text
@@ -70,28 +70,18 @@ def backup(call: Call, *, wallet: str, file: Path, sheet: bool) -> None:
     call.output.give({"wallet": name, "file": str(file)}, str(file))
 
 
-@click.command(short_help="Show wallets, nonce pools and pending policies (air-gapped signer).")
+@click.command(short_help="Show wallets and pending policies (air-gapped signer).")
 @common
 @passphrase_options
 def status(call: Call) -> None:
-    """Show this air-gapped signer's wallets and pending policy changes.
-
-    For each wallet, this also shows how many pre-generated signing nonces are left.
-    """
+    """Show this air-gapped signer's wallets and pending policy changes."""
     with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
         current = signer.status()
     changes = [change_id.hex() for change_id in current.pending_changes]
-    rows = [
-        f"wallet {wallet.name}: {wallet.stage}; pool: {'none' if wallet.pool is None else wallet.pool.summary}"
-        for wallet in current.wallets
-    ]
+    rows = [f"wallet {wallet.name}: {wallet.stage}" for wallet in current.wallets]
     rows += [f"the looser policy {change[:16]} waits for a later bundle" for change in changes]
+    wallets = [{"name": wallet.name, "stage": wallet.stage} for wallet in current.wallets]
     call.output.give(
-        {"wallets": [_wallet_facts(wallet) for wallet in current.wallets], "policy_changes": changes},
+        {"wallets": wallets, "policy_changes": changes},
         "\n".join(rows) or "no wallet here yet",
     )
-
-
-def _wallet_facts(wallet: WalletStatus) -> dict[str, object]:
-    pool = None if wallet.pool is None else {"left": wallet.pool.left, "size": wallet.pool.size}
-    return {"name": wallet.name, "stage": wallet.stage, "pool": pool}

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -16,6 +18,7 @@ from assent._device.policies.reviewing import read_payee_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.drive.removable_media import check_folder
 from assent.cli.drive.step_lines import back_line
+from assent.cli.offline.between_bundles import await_owner, holding_nonces, locked
 from assent.cli.offline.folder_joining import FolderJoining, folder_of
 from assent.cli.offline.from_folder import bundle_in, folder_of_bundles
 from assent.cli.offline.participant import take_invitation, take_part
@@ -24,7 +27,7 @@ from assent.cli.offline.transfer import Giving, Taking, give, giving_options, ta
 from assent.cli.options import kdf_memory_option
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
-from cluster.errors import Refused, UsageError
+from cluster.errors import ClusterError, Refused, UsageError, one_line
 from cluster.features.airgap.device.attend import RunOptions
 from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
@@ -34,9 +37,12 @@ from cluster.features.airgap.device.envelope import (
     unwrap,
     wrap,
 )
+from cluster.features.airgap.device.round_trip import rejecting_bad_messages
 from cluster.io.presence import exists, is_dir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
-from cluster.protocol.messages.offline import MAX_POOL
 from policy.profile.payee_lists import NO_PAYEES
 
 
@@ -49,14 +55,6 @@ from policy.profile.payee_lists import NO_PAYEES
     "--policy",
     type=click.Path(path_type=Path),
     help="Profile file to propose as this air-gapped signer's new policy.",
-)
-@click.option(
-    "--pool",
-    type=click.IntRange(1, MAX_POOL),
-    help=(
-        "Also generate this many signing nonces in advance, for later payments. Read about the risks "
-        "first, in `assent pages air-gapped-signer`."
-    ),
 )
 @click.option(
     "--older",
@@ -73,7 +71,6 @@ def sign(
     taking: Taking,
     giving: Giving,
     policy: Path | None,
-    pool: int | None,
     older: bool,
     payee_files: tuple[Path, ...],
 ) -> None:
@@ -86,6 +83,9 @@ def sign(
     SOURCE may also be a folder. The command then finds this signer's bundle there, and writes the answer beside it.
 
     If the command is interrupted, run it again with the same bundle; it returns the same signatures.
+
+    If another air-gapped signer must sign after this one, the command locks the keys and waits for a second bundle.
+    Leave it running, and do not let the computer sleep.
 
     \b
     Examples:
@@ -101,14 +101,17 @@ def sign(
     payees = NO_PAYEES
     if payee_files:
         payees = read_payee_files(payee_files, call.locate(may_be_pending=True).network, call.output.report)
-    wishes = RunOptions(proposal, pool or 0, older, payees, folder=_advised_folder(taking, giving))
-    if (folder := folder_of_bundles(call, taking)) is None:
-        _read_and_answer(call, taking, giving, wishes)
-        return
-    if giving == Giving():
+    advised = _advised_folder(taking, giving)
+    folder = folder_of_bundles(call, taking)
+    if folder is not None and giving == Giving():
         check_folder(folder)
         giving = Giving(folder)
-    _answer(call, giving, bundle_in(call, folder), wishes)
+    with holding_nonces() as held:
+        wishes = RunOptions(proposal, older, payees, folder=advised, held=held)
+        if folder is None:
+            _read_and_answer(call, taking, giving, wishes)
+        else:
+            _answer(call, taking, giving, bundle_in(call, folder), wishes)
 
 
 @click.command(short_help="Join a new or running wallet (air-gapped signer).")
@@ -149,7 +152,7 @@ def _read_and_answer(
 ) -> None:
     match unwrap(take(call, taking)):
         case BundleEnvelope(bundle=bundle):
-            _answer(call, giving, bundle, wishes)
+            _answer(call, taking, giving, bundle, wishes)
         case ServerEnvelope() as envelope:
             take_part(call, giving, envelope, kdf_memory)
         case InvitationEnvelope() as envelope:
@@ -161,21 +164,76 @@ def _read_and_answer(
             )
 
 
-def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOptions) -> None:
+def _answer(call: Call, taking: Taking, giving: Giving, bundle: SignedMessage, wishes: RunOptions) -> None:
     output = call.output
     is_set_up = wishes.is_joining and load_progress(call.locate(may_be_pending=True), "node", Progress)
-    result = answer_bundle(
-        call.locate(may_be_pending=True),
-        call.unlock,
-        bundle,
-        wishes,
-        partial(OwnerPrompts, output),
-        output.report,
-    )
+    result = _process(call, bundle, wishes)
     if is_set_up and result.answer is not None:
         output.talk(back_line(BundleEnvelope(bundle), AnswerEnvelope(result.answer), "the answer"))
+    if result.state == "waiting":
+        result = _answer_second_bundle(call, taking, giving, bundle, result, replace(wishes, policy=None))
     output.give(give_answer(call, giving, result), "")
     check_not_refused(result)
+
+
+def _process(call: Call, bundle: SignedMessage, wishes: RunOptions) -> BundleResult:
+    with ExitStack() as cleanup:
+
+        def unlock(datadir: DataDir) -> Seed:
+            seed = call.unlock(datadir)
+            cleanup.callback(seed.wipe)
+            return seed
+
+        owner_for = partial(OwnerPrompts, call.output)
+        datadir = call.locate(may_be_pending=True)
+        return answer_bundle(datadir, unlock, bundle, wishes, owner_for, call.output.report)
+
+
+def _answer_second_bundle(
+    call: Call,
+    taking: Taking,
+    giving: Giving,
+    bundle: SignedMessage,
+    result: BundleResult,
+    wishes: RunOptions,
+) -> BundleResult:
+    """Hand out this signer's nonces, and wait for the bundle that it can sign. A mistake does not end the wait."""
+    assert wishes.held is not None  # the nonces are there
+    is_due = True
+    while result.state == "waiting":
+        call = locked(call)
+        if is_due:
+            give_answer(call, giving, result)
+        await_owner(call, wishes.held)
+        try:
+            newer = _bundle_of_request(call, taking, result.request_id)
+            if newer == bundle:
+                call.output.talk(
+                    "This is the bundle that was already answered, with this answer.", Level.WARNING
+                )
+            else:
+                result = _process(call, newer, wishes)
+                bundle = newer
+            is_due = True
+        except ClusterError as error:
+            if not wishes.held.is_waiting():
+                raise
+            call.output.talk(one_line(str(error)), Level.WARNING)
+            is_due = False
+    return result
+
+
+def _bundle_of_request(call: Call, taking: Taking, request_id: bytes) -> SignedMessage:
+    if (folder := folder_of_bundles(call, taking)) is not None:
+        return bundle_in(call, folder, request_id)
+    content = unwrap(take(call, taking))
+    with rejecting_bad_messages():
+        if isinstance(content, BundleEnvelope) and header_of(content.bundle.letter).request_id == request_id:
+            return content.bundle
+    raise UsageError(
+        f"this is no bundle of request {request_id.hex()[:16]}; read any other in a second window",
+        code="wrong-request",
+    )
 
 
 def give_answer(call: Call, giving: Giving, result: BundleResult) -> dict[str, object]:
@@ -192,8 +250,12 @@ def give_answer(call: Call, giving: Giving, result: BundleResult) -> dict[str, o
     else:
         if result.state == "signed":
             output.talk("Signed.", Level.APPROVAL)
+        if result.state == "waiting":
+            output.talk(
+                "Approved, but not signed yet: another air-gapped signer comes first.", Level.APPROVAL
+            )
         output.talk("Next, take the answer to an online device and run: assent offline import")
-        if result.state in ("signed", "refused") and giving.out is not None and is_dir(giving.out):
+        if result.state in ("signed", "waiting", "refused") and giving.out is not None and is_dir(giving.out):
             output.talk("A command that waits there for this drive imports it by itself.")
         suffix = "" if result.request_id == NO_ID else f"-{result.request_id.hex()[:8]}"
         facts |= give(

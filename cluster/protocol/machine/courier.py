@@ -23,10 +23,10 @@ class Courier:
         """Ask every coordinator for a bundle (file for an air-gapped signer), or submit that signer's answer.
 
         An answer goes only to the coordinator that made the bundle, because the online nodes reserved their
-        nonces for that coordinator.
+        nonces for that coordinator. The same holds for the later bundles of several air-gapped signers.
         """
         self.errand = turn.random()
-        maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
+        maker = ask.coordinator if ask.answer is None else header_of(ask.answer.letter).addressee
         self._replies = {identity: None for identity in coordinators if maker in {None, identity}}
         for coordinator in self._replies:
             turn.send(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)

@@ -68,7 +68,6 @@ from cluster.protocol.messages.offline import (
     BundleAnswer,
     BundleAsk,
     BundleReply,
-    Pool,
     Reserve,
     Reserved,
 )
@@ -254,7 +253,6 @@ class Kind(IntEnum):
     BUNDLE_TOLD = 113
     BUNDLE = 114
     BUNDLE_ANSWER = 115
-    POOL = 116
     INSTRUCTION = 120
     CLOSE_REQUEST = 121
     CLOSE_RELAY = 122
@@ -328,7 +326,7 @@ Body = (
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
     | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply | ServiceOffer | ServiceRelay
     | SwapsAsk | SwapsRelay | SwapsReply | Members | BoardMessage
-    | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
+    | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer
     | OracleOffer | CoinsQuery | CoinsAnswer | AttestationsQuery | AttestationsAnswer
     | HeadersQuery | HeadersAnswer | ProofsQuery | ProofsAnswer | BlockQuery | BlockPiece | ChainUnavailable
 )  # fmt: skip
@@ -508,14 +506,11 @@ KINDS: dict[Kind, KindRule] = {
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),
-    Kind.BUNDLE_TOLD: _rule(BundleReply, _LARGE, "coordinator", "the nonces drawn from pools", "is ignored"),
-    Kind.BUNDLE: _rule(
-        Bundle, 990 * 1024, "", "the nonces drawn from pools", "the stored partial signatures"
-    ),
+    Kind.BUNDLE_TOLD: _rule(BundleReply, _LARGE, "coordinator", "nothing", "is ignored"),
+    Kind.BUNDLE: _rule(Bundle, 990 * 1024, "", "nothing", "the stored partial signatures"),
     Kind.BUNDLE_ANSWER: _rule(
         BundleAnswer, 990 * 1024, "", "verdict, psigs and budget", "the state of the request"
     ),
-    Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
     Kind.POLICY_QUERY: _rule(PolicyQuery, 1024, "person", "nothing", "another answer, rate-limited"),
     Kind.POLICY_ANSWER: _rule(PolicyAnswer, 514 * 1024, "node", "the policy", "is ignored"),
     Kind.POLICY_QUERY_RELAY: _rule(

@@ -20,9 +20,6 @@ ROUND_TRIP_MS = 7 * 24 * 3_600_000
 MAX_QUORUMS = 64
 """The most alternative sets of co-signers for which an air-gapped signer signs a request in one round trip."""
 
-MAX_POOL = 1024
-"""The most nonces that an air-gapped signer generates in advance for one wallet."""
-
 MAX_LISTED = 16
 """The most policy changes, or open requests, listed in one message."""
 
@@ -74,26 +71,14 @@ class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     changes: Annotated[tuple[ChangeSeen, ...], Meta(max_length=MAX_LISTED)]
 
 
-class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
-
-    `place` orders a signer's pools, and the highest is the newest. It is the generation number and length of
-    the signer's record log when the pool was made.
-    """
-
-    place: tuple[Count, Millis]
-    pubnonces: Annotated[tuple[Bytes66, ...], Meta(min_length=1, max_length=MAX_POOL)]
-
-
 class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """One set of co-signers with which an air-gapped signer is asked to sign. `online` lists the online ones.
 
-    If several signers are air-gapped, `drawn` pairs each with the index of its first pre-generated nonce to
-    use.
+    If several signers are air-gapped, `nonces` has the `Nonces` that they have signed for this set so far.
     """
 
     online: Participants
-    drawn: Annotated[tuple[tuple[Count, Count], ...], Meta(max_length=MAX_NODES)] = ()
+    nonces: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_NODES)] = ()
 
 
 PREFIX_BYTES = 8
@@ -123,8 +108,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
 
     Attributes:
-        pools: the pre-generated nonces of air-gapped co-signers.
-        pool: the hash of the recipient's own pre-generated nonces.
+        offline: the air-gapped signers of every quorum, if there are several.
         drill: asks the recipient for a test signature with each share.
         statements: the proposals, votes and dealings of changes of members.
         omitted: the links and statements that the coordinator has but left out.
@@ -137,8 +121,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     letters: Messages
     reserved: Messages
     quorums: Annotated[tuple[Quorum, ...], Meta(max_length=MAX_QUORUMS)] = ()
-    pools: Messages = ()
-    pool: Bytes32 | None = None
+    offline: Participants = ()
     drill: Bytes32 | None = None
     links: Links = ()
     statements: Statements = ()
@@ -158,6 +141,13 @@ class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     psigs: SignedMessage
 
 
+class HeldOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The nonces with which a waiting air-gapped signer will sign for one possible set of `signers`."""
+
+    signers: Participants
+    nonces: SignedMessage
+
+
 class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An air-gapped signer's partial test signature for one wallet, which proves that its share still works."""
 
@@ -173,6 +163,8 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
         lacked_stops: the stops that the bundle has left out and the signer lacks, as after a restore.
         names_oracles: the signer wants coin statements in its bundles.
         has_all_acks: the signer has completed a new wallet, and needs no further bundle for it.
+        offline: the air-gapped signers that the bundle named.
+        held: the nonces of a signer that waits for a second bundle. Its verdict comes only with its signatures.
     """
 
     letters: Messages
@@ -185,6 +177,8 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     has_all_acks: bool = False
     board: Carried = ()
     lacked_stops: Prefixes = b""
+    offline: Participants = ()
+    held: Annotated[tuple[HeldOffline, ...], Meta(max_length=MAX_QUORUMS)] = ()
 
 
 class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -192,13 +186,14 @@ class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
     `answer`.
 
     `nodes` lists the air-gapped signer, then its co-signers. If it is empty, the coordinator chooses. `request`
-    selects a signing request by a hex prefix of its id.
+    selects a signing request by a hex prefix of its id. `coordinator` is the only one to ask, if any.
     """
 
     nodes: Identities = ()
     request: Annotated[str, Meta(max_length=64, pattern=r"^[0-9a-f]*\Z")] = ""
     drill: Bytes32 | None = None
     answer: SignedMessage | None = None
+    coordinator: Bytes32 | None = None
 
 
 class Outcome(StrEnum):
@@ -207,11 +202,11 @@ class Outcome(StrEnum):
     READY = "ready"
     TAKEN = "taken"
     FINAL = "final"
+    NEXT_SIGNER = "next-signer"
     AWAITED = "awaited"
     REFUSED = "refused"
     ENDED = "ended"
     NONCES_LOST = "nonces-lost"
-    POOL_SHORT = "pool-short"
     TOO_LARGE = "too-large"
     WHICH_NODE = "which-node"
     UNKNOWN = "unknown"
@@ -223,7 +218,8 @@ class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
     `nodes` explains `outcome`, e.g. by listing the nodes yet to reply. `open` has the ids of open signing
     requests. If coin statements were sought for a payment's bundle, `nodes` has the signer, then the oracle of each
-    statement in the bundle's order, and then the other oracles.
+    statement in the bundle's order, and then the other oracles. With `next-signer`, it has the air-gapped signers,
+    led by the one that needs the next bundle.
     """
 
     outcome: Outcome

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.kinds import Bytes32, Count, SignedMessage
+from cluster.protocol.messages.kinds import Bytes32
 from cluster.protocol.records.log import Body
 
 
@@ -17,12 +17,6 @@ class KeygenDealt(Body, frozen=True):
 
     charter_digest: Bytes32
     sealed: bytes
-
-
-class PoolMoved(Body, frozen=True):
-    """An air-gapped signer updated its file of pre-generated nonces. `mark` lets it detect an old copy of that file."""
-
-    mark: Bytes32
 
 
 class OfflineAnswerReceived(Body, frozen=True):
@@ -43,16 +37,3 @@ class StopsLacked(Body, frozen=True):
 
     node: Bytes32
     prefixes: bytes
-
-
-class PoolRecord(Body, frozen=True):
-    """A coordinator received an air-gapped signer's pre-generated nonces, which replace its earlier ones."""
-
-    pool: SignedMessage
-
-
-class PoolDrawn(Body, frozen=True):
-    """The coordinator has assigned the air-gapped signer's pre-generated nonces up to index `drawn` to requests."""
-
-    node: Bytes32
-    drawn: Count

@@ -8,7 +8,7 @@ from functools import lru_cache
 
 from cluster.protocol.keys.seed import Secrets
 from cluster.protocol.wallets.charter import FROST_SCHEME, Charter
-from cluster.protocol.wallets.frost_offline import PregeneratedNonce, sign_last
+from cluster.protocol.wallets.frost_offline import sign_last
 from cluster.protocol.wallets.scheme import Blame, KeygenError, Known, Part, Signer
 from curve import Point, SecretScalar, tagged_hash
 from frost import (
@@ -112,10 +112,6 @@ class FrostShare:
         if tasks is None or len(tasks) != count:
             raise ValueError("FROST needs all signing tasks before it generates nonces")
         return FrostNonces(self._share, self._ids, tasks, extra, entropy)
-
-    def ahead(self, seed: bytes) -> PregeneratedNonce:
-        """Pregenerate a nonce from `seed`, so that its public part can be shared before the transaction is known."""
-        return PregeneratedNonce(self._share, self._ids, seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes

@@ -1,12 +1,12 @@
-"""FROST signing in one exchange with an air-gapped signer, which signs last or shared its nonce in advance."""
+"""FROST signing in one exchange with an air-gapped signer, which signs last."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
 from cluster.protocol.wallets.scheme import Part, Signer
-from curve import tagged_hash, tweaked_key
-from frost import KeyShare, ProtocolError, SignerSession, deterministic_sign, nonce_agg, nonce_gen
+from curve import tagged_hash
+from frost import KeyShare, ProtocolError, deterministic_sign, nonce_agg
 from taproot import SigningTask
 
 
@@ -38,30 +38,3 @@ def sign_last(
     except (ProtocolError, KeyError) as error:
         raise ValueError(f"invalid signing session: {error}") from None
     return tuple(pubnonce for pubnonce, _ in signed), tuple(psig for _, psig in signed)
-
-
-class PregeneratedNonce:
-    """A FROST nonce that an air-gapped signer generates before the message is known. It signs once."""
-
-    def __init__(self, share: KeyShare, ids: Mapping[int, int], seed: bytes) -> None:
-        self._share = share
-        self._ids = ids
-        self._secnonce, pubnonce = nonce_gen(seed, secshare=share.secshare, signer_id=share.signer_id)
-        self.pubnonces = (pubnonce,)
-
-    def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return the partial signature for the single transaction input in `tasks`, and wipe the nonce."""
-        try:
-            [task], key = tasks, self._share.key
-            pubnonces = {self._ids[signer.participant]: signer.pubnonces[0] for signer in signers}
-            tweaked = tweaked_key(key.thresh_pk, task.tweaks)
-            session = SignerSession(self._share, tweaked, task.sighash, self._secnonce)
-            return (session.sign(key.signers(list(pubnonces)), pubnonces),)
-        except (ProtocolError, KeyError) as error:
-            raise ValueError(f"invalid signing session: {error}") from None
-        finally:
-            self.wipe()
-
-    def wipe(self) -> None:
-        """Wipe the secret nonce."""
-        self._secnonce.wipe()

@@ -134,10 +134,6 @@ class Musig2Share:
         """Generate secret nonces for `count` transaction inputs. `entropy` must be fresh random bytes."""
         return Musig2Nonces(self._share, self._keys, count, tasks, extra, entropy)
 
-    def ahead(self, seed: bytes) -> Musig2Nonces:
-        """Pregenerate a nonce from `seed`, so that its public part can be shared before the transaction is known."""
-        return self.nonces(1, None, b"ahead", seed)
-
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:

@@ -83,9 +83,6 @@ class Share(Protocol):
             entropy: 32 fresh random bytes.
         """
 
-    def ahead(self, seed: bytes) -> Nonces:
-        """Pregenerate a nonce before the transaction is known. Each `seed` must sign only once, or the share leaks."""
-
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:

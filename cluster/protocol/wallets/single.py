@@ -60,10 +60,6 @@ class SingleShare:
         del count, tasks
         return SingleNonces(self._secret, self._key, tagged_hash("assent/single", extra, entropy))
 
-    def ahead(self, seed: bytes) -> SingleNonces:
-        """Return a single-use signer seeded with `seed`. Unlike FROST, a plain key has no nonce to share in advance."""
-        return self.nonces(1, None, b"ahead", seed)
-
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:

@@ -2,8 +2,8 @@
 
 No secret key, share or secret nonce leaves the vault, so it could run as a separate process. Shares are
 never written to a file, but derived from the seed and recovery data at each start. Nonces and key generation
-secrets stay in memory. Only an air-gapped signer stores two more secrets, sealed: the randomness of an
-unfinished key generation and, if its owner wants one, the seed of a nonce pool.
+secrets stay in memory. Only an air-gapped signer stores one more secret, sealed: the randomness of an
+unfinished key generation.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from nacl.bindings import (
 from nacl.exceptions import CryptoError
 
 from cluster.protocol.keys.seed import Secrets
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Holders
 from cluster.protocol.wallets.charter import Charter, LeafPlan
 from cluster.protocol.wallets.frost import FrostShare
@@ -55,7 +56,6 @@ from frost.reshare import (
 from taproot import SigningTask
 
 _SEAL_DOMAIN = b"assent/sealed-record/v1"
-_POOL_NEXT = "assent/pool/next"
 
 
 class NoncesGone(Exception):
@@ -173,43 +173,26 @@ class Vault:
         """
         return self._shares[wallet.wallet_id][route].sign_last(me, others, tasks, entropy)
 
-    def new_pool(self, wallet: Wallet, size: int, entropy: bytes) -> tuple[bytes, tuple[bytes, ...]]:
-        """Generate `size` nonces in advance from one seed. Return the encrypted seed and the public nonces."""
-        first = seed = tagged_hash("assent/pool/first", entropy)
-        pubnonces: list[bytes] = []
-        for _ in range(size):
-            nonce, seed = self._drawn(wallet, seed)
-            pubnonces += nonce.pubnonces
-            nonce.wipe()
-        return self.seal(wallet.wallet_id, first, tagged_hash("assent/pool/seal", entropy)), tuple(pubnonces)
+    def held_pubnonces(self, subject: Subject, entropy: bytes) -> tuple[bytes, ...]:
+        """Return the public nonces with which `sign_held` will sign, and keep no secret nonce."""
+        batch = self._held(subject, entropy)
+        batch.wipe()
+        return batch.pubnonces
 
-    def pool_after(self, wallet: Wallet, sealed: bytes, count: int, entropy: bytes) -> bytes:
-        """Discard the next `count` pre-generated nonces for good, and return the encrypted seed of the rest."""
-        seed = self.unseal(wallet.wallet_id, sealed)
-        for _ in range(count):
-            seed = tagged_hash(_POOL_NEXT, seed)
-        return self.seal(wallet.wallet_id, seed, entropy)
-
-    def sign_from_pool(
-        self, wallet: Wallet, sealed: bytes, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]
+    def sign_held(
+        self,
+        subject: Subject,
+        me: int,
+        others: Sequence[Signer],
+        tasks: Sequence[SigningTask],
+        entropy: bytes,
     ) -> Part:
-        """Sign with the next pre-generated nonces, derived from the encrypted seed `sealed`.
+        """Sign with the nonces of `held_pubnonces`. A second session with the same `entropy` leaks the share."""
+        return sign_at_once(self._held(subject, entropy), me, others, tasks)
 
-        Using the same seed in another session leaks the share, so the caller must first advance the stored
-        seed.
-        """
-        seed = self.unseal(wallet.wallet_id, sealed)
-        parts = []
-        for i, task in enumerate(tasks):
-            nonce, seed = self._drawn(wallet, seed)
-            parts.append(
-                sign_at_once(nonce, me, [Signer(s.participant, (s.pubnonces[i],)) for s in others], [task])
-            )
-        return tuple(pubnonces[0] for pubnonces, _ in parts), tuple(psigs[0] for _, psigs in parts)
-
-    def _drawn(self, wallet: Wallet, seed: bytes) -> tuple[Nonces, bytes]:
-        share = self._shares[wallet.wallet_id][""]
-        return share.ahead(tagged_hash("assent/pool/nonce", seed)), tagged_hash(_POOL_NEXT, seed)
+    def _held(self, subject: Subject, entropy: bytes) -> Nonces:
+        share = self._shares[subject.wallet.wallet_id][subject.route.name]
+        return share.nonces(subject.count, subject.fixed_tasks, subject.request_id, entropy)
 
     # Key generation.
 

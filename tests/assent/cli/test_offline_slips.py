@@ -1,15 +1,10 @@
 """Safeguards against an owner's mistakes during a round trip to the air-gapped signer."""
 
-from types import SimpleNamespace
-
-import pytest
-from click.testing import CliRunner
 from worlds.spends import payment
 from worlds.world import World
 
 from assent._client.signing.verdicts import Verdicts, report_news
 from assent.cli.offline.pairing_relay import file_for
-from assent.cli.offline.prompts import OwnerPrompts
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.protocol.messages.kinds import NO_ID, Decision, Verdict
 from cluster.protocol.requests.subject import request_number
@@ -30,11 +25,3 @@ def test_the_number_is_shown_once_and_before_any_yes():
 def test_the_pairings_file_has_the_name_of_a_lone_offline_device():
     assert file_for(("safe",)) == "to-safe.bundle"
     assert file_for(()) == file_for(("bank", "cellar")) == "to-offline.bundle"
-
-
-@pytest.mark.parametrize(("last", "agrees"), [("Office  merry", True), ("west chaos", False)])
-def test_wrong_pool_words_are_warned_of_before_the_pool_is_burned(last, agrees):
-    told = []
-    with CliRunner().isolation(input=f"office mery\noffice\n{last}\n"):
-        assert OwnerPrompts.pool_words(SimpleNamespace(tell=told.append), "office merry") is agrees
-    assert [line.rpartition("destroyed: ")[2] for line in told] == ["2", "1"]

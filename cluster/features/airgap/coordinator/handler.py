@@ -29,7 +29,6 @@ from cluster.protocol.messages.offline import (
     BundleAsk,
     BundleReply,
     Outcome,
-    Pool,
     Reserve,
     Reserved,
 )
@@ -42,6 +41,7 @@ PATIENCE_MS = 10_000
 """How long to wait for the online nodes' nonces, and the interval between retries after an answer is imported."""
 
 _ASK_AGAIN_MS = 1_000
+_UNFINISHED = (Outcome.AWAITED, Outcome.NEXT_SIGNER)
 
 
 class OfflineHandler(Part):
@@ -71,8 +71,8 @@ class OfflineHandler(Part):
         self._round_trips: dict[bytes, RoundTrip] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Update the known signers and their pools from a new or replayed record."""
-        self.known.apply(entry, wallet_id)
+        """Update the known signers from a new or replayed record."""
+        self.known.apply(entry)
 
     def _stated(self, header: Header, answer: CoinsAnswer) -> None:
         for bundle_job in self._bundle_jobs.values():
@@ -202,22 +202,25 @@ class OfflineHandler(Part):
         node, changes = header.sender, Offer(answer.links, answer.statements)
         if self._roster.node(node) is None:  # it has been removed
             self._accept(changes, turn)
-            return BundleReply(Outcome.TAKEN if answer.verdict is None else Outcome.NONCES_LOST)
+            return BundleReply(Outcome.NONCES_LOST if answer.verdict or answer.held else Outcome.TAKEN)
         self._packer.known.heard(node, turn)
         if answer.names_oracles or self._oracles.offered:
             self._packer.known.note_wish(node, answer.names_oracles, turn)
         for inner in messages:
-            self._take(inner, turn)
+            with suppress(
+                BadMessage
+            ):  # a message about an ended or unknown request must not block the others
+                self._receive(inner, turn)
         # A refusal's statement can end the request, so the verdict that the owner is told of goes first.
         is_refusal = answer.verdict is not None and not answer.signed
         if not is_refusal:
             self._packer.board.take(answer.board, turn)
         self._packer.known.note_lacked(node, answer.lacked_stops, turn)
         # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.
-        deferred = changes if answer.signed and self._roster.leaving else Offer()
+        deferred = changes if (answer.signed or answer.held) and self._roster.leaving else Offer()
         if changes != deferred:
             self._accept(changes, turn)
-        if answer.verdict is None:
+        if answer.verdict is None and not answer.held:
             return BundleReply(Outcome.TAKEN, self._packer.awaited(node))
         try:
             result = self._import_payment(message, ask, header, answer, turn)
@@ -233,7 +236,6 @@ class OfflineHandler(Part):
     def _import_payment(
         self, message: Message, ask: BundleAsk, header: Header, answer: BundleAnswer, turn: Turn
     ) -> BundleReply | BundleJob:
-        assert answer.verdict is not None
         node, job = header.sender, self._signing.jobs.whole.get(header.request_id)
         if job is None or job.state != State.OPEN or header.expires_at_ms < turn.now.wall_ms:
             ended = job or self._signing.jobs.trace(header.request_id)
@@ -241,32 +243,35 @@ class OfflineHandler(Part):
             return _end(ended.final) if ended is not None and is_known else BundleReply(Outcome.UNKNOWN)
         if not any(item is job for item in self._open(message)):
             return BundleReply(Outcome.UNKNOWN)
-        if not answer.signed:
+        if answer.verdict is not None and not answer.signed:
             return self._refusal(answer.verdict, node, turn)
         if header.session_id != share_epoch(job.subject.wallet):
             return BundleReply(Outcome.NONCES_LOST)  # its signers' indexes and shares are another epoch's
         round_trip = self._round_trip(job)
         members = enumerate(job.subject.wallet.charter.members)
         removed = {index for index, member in members if self._roster.node(member.identity) is None}
-        for part in answer.signed:
-            if removed.isdisjoint(part.signers):
-                round_trip.take(node, answer.verdict, part, turn.now)
+        offline = frozenset(answer.offline)
+        if (
+            offline
+            and not job.subject.wallet.charter.participants([node]) < offline <= job.subject.route.nodes
+        ):
+            raise BadMessage("answer-session", "the answer names air-gapped signers that cannot sign with it")
+        if not removed.isdisjoint(offline):
+            return BundleReply(Outcome.NONCES_LOST)
+        if answer.verdict is None:
+            round_trip.hold(node, answer.held)
+        else:
+            for part in answer.signed:
+                if removed.isdisjoint(part.signers):
+                    round_trip.take(node, answer.verdict, part, turn.now)
         job.verdicts.pop(node, None)  # discard any earlier rejection by its owner
         bundle_job = self._begin(message, ask, (node,), round_trip, turn)
+        bundle_job.offline = offline
         self._advance(round_trip, turn)
         return bundle_job
 
     def _accept(self, changes: Offer, turn: Turn) -> None:
         accept(self._packer.members.roster_store, changes, turn.now.wall_ms, turn.store)
-
-    def _take(self, message: Message, turn: Turn) -> None:
-        if not isinstance(message.body, Pool):
-            with suppress(
-                BadMessage
-            ):  # a message about an ended or unknown request must not block the others
-                self._receive(message, turn)
-        elif message.header.wallet_id in self._packer.keygen.wallets:
-            self._packer.known.take(message, message.body, turn)
 
     def _refusal(self, verdict: SignedMessage, node: bytes, turn: Turn) -> BundleReply:
         self._receive(open_inner(verdict, Kind.VERDICT), turn)
@@ -292,7 +297,7 @@ class OfflineHandler(Part):
             if reply is not None:
                 turn.reply(bundle_job.letter, Kind.BUNDLE_TOLD, reply)
                 del self._bundle_jobs[asker]
-                if reply.outcome is not Outcome.AWAITED:  # else the signer's next answer repeats them
+                if reply.outcome not in _UNFINISHED:  # else the signer's next answer repeats them
                     self._accept(bundle_job.deferred, turn)
         self._round_trips = {
             name: round_trip
@@ -342,11 +347,23 @@ class OfflineHandler(Part):
             return None
         if round_trip is None or bundle_job.ask.answer is None:
             return replace(self._packer.pack(bundle_job, turn), open=self._listed(bundle_job.letter))
+        if signers := _next_signers(bundle_job, round_trip):
+            return BundleReply(Outcome.NEXT_SIGNER, signers)
         return (
             BundleReply(Outcome.AWAITED, round_trip.awaited())
             if round_trip.signed
             else BundleReply(Outcome.NONCES_LOST)
         )
+
+
+def _next_signers(bundle_job: BundleJob, round_trip: RoundTrip) -> tuple[bytes, ...]:
+    """Return the air-gapped signers of an imported answer, led by the one that needs a bundle, if any does."""
+    charter, offline = round_trip.job.subject.wallet.charter, bundle_job.offline
+    last = charter.participant(bundle_job.nodes[0])
+    first = round_trip.next_signer(offline, last) if offline and last is not None else None
+    if first is None:
+        return ()
+    return tuple(charter.members[index].identity for index in (first, *sorted(offline - {first})))
 
 
 def _client_or_node(ended: Job | JobTrace, message: Message, roster: Roster) -> bool:

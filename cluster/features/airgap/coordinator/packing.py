@@ -14,12 +14,12 @@ from cluster.coordinator.keygens import Stage
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.running_freezes import FreezeKeeper
 from cluster.features.airgap.coordinator.known import OfflineSigners
-from cluster.features.airgap.coordinator.quorums import from_pools, possible
+from cluster.features.airgap.coordinator.quorums import possible, with_offline_nonces
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
 from cluster.features.airgap.protocol.bundled_board import PAYMENT_ROOM, for_bundle
 from cluster.features.airgap.protocol.bundled_members import with_members, within_limit
-from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
+from cluster.features.airgap.protocol.bundles import share_epoch
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.notes import Notes
 from cluster.protocol.machine.member_sync import MemberSync
@@ -61,6 +61,8 @@ class BundleJob:
     deferred: Offer = field(default_factory=Offer)
     """The answer's links and statements that are accepted only when its payment no longer needs the reserved nonces."""
     poll: StatementPoll | None = None
+    offline: frozenset[int] = frozenset()
+    """The air-gapped signers that an imported answer names, if there are several."""
 
     def oracles_due_ms(self, now: Now) -> int | None:
         """Return until when this export waits for an oracle, on the monotonic clock, or None."""
@@ -110,18 +112,11 @@ class Packer:
             missing = (item for item in job.nodes if item not in willing and self.roster.node(item))
             return BundleReply(Outcome.AWAITED, tuple(missing))
         if len(bundle_job.nodes) > 1:
-            stocks = [self.known.stock(job.subject.wallet, item) for item in bundle_job.nodes]
-            pools = [stock for stock in stocks if stock is not None]
-            have_pools = len(pools) == len(stocks) and not job.subject.route.name
-            quorums = (
-                from_pools(round_trip, quorums, bundle_job.nodes, self.known, turn) if have_pools else []
-            )
-            if not quorums:
-                pairs = zip(bundle_job.nodes, stocks, strict=True)
-                short = (item for item, stock in pairs if stock is None or stock.left < job.subject.count)
-                return BundleReply(Outcome.POOL_SHORT, tuple(short))
-            own = pool_digest(pools[0].pool.pubnonces)
-            bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
+            charter = job.subject.wallet.charter
+            offline = charter.participants(bundle_job.nodes)
+            [recipient] = charter.participants([node])
+            quorums = with_offline_nonces(round_trip, quorums, offline, recipient)
+            bundle = replace(bundle, offline=tuple(sorted(offline)))
         bundle = self._with_board(replace(bundle, quorums=tuple(quorums)), node, job.request_id, turn)
         return _signed_bundle(bundle, node, job, oracles, turn)
 

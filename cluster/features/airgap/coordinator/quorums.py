@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import combinations, islice
 
-from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.protocol.bundles import max_quorums, seat_of
-from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.offline import MAX_QUORUMS, Quorum
+from cluster.protocol.messages.offline import Quorum
 from cluster.protocol.requests.approvals import conditions_of
 from cluster.protocol.roster.roster import Roster
-from curve import tagged_hash
 from policy.judging.tags import QUORUM_POLICY
 
 _MOST_TRIED = 4096
@@ -33,7 +30,7 @@ def possible(round_trip: RoundTrip, offline: Sequence[bytes], roster: Roster) ->
         if subject.admits(offline_indexes.union(online), frozenset())
         and _meets_conditions(round_trip, online, offline, roster)
     )
-    return list(islice(quorums, max_quorums(subject.count)))
+    return list(islice(quorums, max(1, max_quorums(subject.count) // len(offline))))
 
 
 def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ...]]:
@@ -54,31 +51,23 @@ def _meets_conditions(
     )
 
 
-def from_pools(
-    round_trip: RoundTrip,
-    quorums: Sequence[Quorum],
-    offline: Sequence[bytes],
-    known: OfflineSigners,
-    turn: Turn,
+def with_offline_nonces(
+    round_trip: RoundTrip, quorums: Sequence[Quorum], offline: frozenset[int], recipient: int
 ) -> list[Quorum]:
-    """Reserve the air-gapped signers' pregenerated nonces for the smallest `quorums`. Return the quorums supplied."""
-    subject, wallet_id = round_trip.job.subject, round_trip.job.wallet_id
-    members = subject.wallet.charter.members
-    nodes = {item: members[item].identity for item in sorted(subject.wallet.charter.participants(offline))}
-    stocks = [known.stocks[wallet_id, node] for node in nodes.values()]
-    assigned = []
-    for online in (item.online for item in quorums if len(item.online) == len(quorums[0].online)):
-        committed = (
-            item.to_bytes(4) + b"".join(round_trip.reserved[item].approval.pubnonces) for item in online
-        )
-        name = tagged_hash("assent/drawn", *(stock.signed.signature for stock in stocks), *committed)
-        if name not in round_trip.drawn and all(stock.left >= subject.count for stock in stocks):
-            drawn = tuple(
-                (item, known.draw(wallet_id, node, subject.count, turn)) for item, node in nodes.items()
+    """Return the quorums for the furthest step that one of several air-gapped signers can take.
+
+    It finishes the sessions that wait for it. Otherwise it signs last where all others hold nonces. Otherwise it
+    gets no nonces, and holds its own.
+    """
+    finishing, signing_last = [], []
+    for quorum in quorums:
+        signers = tuple(sorted(offline.union(quorum.online)))
+        lacking, nonces = round_trip.unfinished(signers, offline)
+        held = round_trip.held_for(signers)
+        if recipient in lacking:
+            finishing.append(Quorum(quorum.online, nonces))
+        elif held.keys() >= offline - {recipient}:
+            signing_last.append(
+                Quorum(quorum.online, tuple(held[item] for item in sorted(offline - {recipient})))
             )
-            round_trip.drawn[name] = Quorum(online, drawn)
-        if name in round_trip.drawn:
-            assigned.append(round_trip.drawn[name])
-    while len(round_trip.drawn) > MAX_QUORUMS:
-        del round_trip.drawn[next(iter(round_trip.drawn))]
-    return sorted(assigned, key=lambda quorum: quorum.drawn)
+    return finishing or signing_last or list(quorums)

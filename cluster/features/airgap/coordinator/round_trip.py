@@ -1,21 +1,22 @@
 """The state of a request while an air-gapped signer signs it: reserved nonces and partly signed sessions.
 
-The state is kept in memory only. After a coordinator restart, the user imports the signer's answer again, and
+The state is kept in memory only. After a coordinator restart, the user imports the signers' answers again, and
 the online nodes are asked for their nonces again.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from cluster.coordinator.job import Answered, Job, Session
 from cluster.coordinator.sessions import SESSION_LIFE_MS
-from cluster.features.airgap.protocol.bundles import seat_of
+from cluster.features.airgap.protocol.bundles import read_nonces, seat_of
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Order, OrderEntry, PartialSignatures, SignedMessage
-from cluster.protocol.messages.offline import MAX_QUORUMS, Quorum, SignedOffline
+from cluster.protocol.messages.offline import MAX_QUORUMS, HeldOffline, SignedOffline
 from cluster.protocol.requests.approvals import Approval, conditions_of, read_approval
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme import Blame, Signer
@@ -44,8 +45,8 @@ class RoundTrip:
     job: Job
     reserved: dict[int, SessionPart] = field(default_factory=dict)
     signed: dict[tuple[bytes, tuple[int, ...]], dict[int, SessionPart]] = field(default_factory=dict)
-    drawn: dict[bytes, Quorum] = field(default_factory=dict)
-    """The pool nonces assigned to each quorum, so that all its air-gapped signers get the same indexes."""
+    held: dict[int, dict[tuple[int, ...], SignedMessage]] = field(default_factory=dict)
+    """The nonces of each air-gapped signer that waits for a second bundle, by set of signers."""
     node: bytes = NO_ID
     """The air-gapped signer whose answer was imported last."""
     asked_at_ms: int = 0
@@ -76,9 +77,67 @@ class RoundTrip:
         given = self.signed.setdefault((approval.signed, tuple(sorted(signers))), {})
         given[approval.participant] = SessionPart(entry, approval, (psigs.body.psigs, part.psigs))
         self.node = node
+        if self._holds(approval):
+            del self.held[approval.participant]
         own_sessions = [name for name, parts in self.signed.items() if approval.participant in parts]
         for name in own_sessions[: -2 * MAX_QUORUMS]:
             del self.signed[name]
+
+    def _holds(self, approval: Approval) -> bool:
+        """Return True if a signer has signed with nonces that it held, which wipes all that it held."""
+        held = self.held.get(approval.participant, {}).values()
+        return any(read_nonces(nonces, self.job.subject).pubnonces == approval.pubnonces for nonces in held)
+
+    def hold(self, node: bytes, parts: Sequence[HeldOffline]) -> None:
+        """Replace the nonces for which an air-gapped signer waits. Raise BadMessage unless they are its own."""
+        subject = self.job.subject
+        participant = subject.wallet.charter.participant(node)
+        if participant is None or any(
+            read_nonces(it.nonces, subject).participant != participant for it in parts
+        ):
+            raise BadMessage("nonces-invalid", "the nonces are invalid or from another node")
+        self.held[participant] = {part.signers: part.nonces for part in parts}
+
+    def held_for(self, signers: tuple[int, ...]) -> dict[int, SignedMessage]:
+        """Return the nonces that air-gapped signers hold for one set of signers, by participant index."""
+        return {participant: held[signers] for participant, held in self.held.items() if signers in held}
+
+    def unfinished(
+        self, signers: tuple[int, ...], offline: frozenset[int]
+    ) -> tuple[list[int], tuple[SignedMessage, ...]]:
+        """Find a session of `signers` that some of the `offline` ones have signed, and whose nonces all still exist.
+
+        Return those that have yet to sign it, and the nonces of all `offline` ones. Both are empty if there is none.
+        """
+        subject = self.job.subject
+        for (session_id, named), given in self.signed.items():
+            lacking = sorted(offline - given.keys())
+            if named != signers or not lacking:
+                continue
+            if not subject.nonce_count:
+                return lacking, ()
+            reserved = {
+                index: part.entry.nonces for index, part in self.reserved.items() if index not in offline
+            }
+            nonces = (
+                self.held_for(signers)
+                | reserved
+                | {index: part.entry.nonces for index, part in given.items()}
+            )
+            if nonces.keys() >= {*signers, *offline}:
+                session = [read_nonces(nonces[index], subject) for index in signers]
+                if subject.session_id(session) == session_id:
+                    return lacking, tuple(nonces[index] for index in sorted(offline))
+        return [], ()
+
+    def next_signer(self, offline: frozenset[int], last: int) -> int | None:
+        """Return which of several air-gapped signers needs a bundle after `last` has answered, or None if none does."""
+        for signers in dict.fromkeys(signers for _, signers in self.signed):
+            if lacking := self.unfinished(signers, offline)[0]:
+                return lacking[0]
+        if offline.isdisjoint(self.held):
+            return None
+        return min(offline, key=lambda index: (index in self.held, index == last, index))
 
     def _read(self, node: bytes, entry: OrderEntry, now: Now) -> Approval:
         subject = self.job.subject

@@ -8,12 +8,12 @@ from functools import partial
 from cluster.errors import StateError
 from cluster.features.airgap.device import changes
 from cluster.features.airgap.device.freezes import warn_of_freezes
-from cluster.features.airgap.device.members import advance_members, obey_links
+from cluster.features.airgap.device.held_nonces import HeldNonces
+from cluster.features.airgap.device.members import advance_members
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun, rejecting_bad_messages
 from cluster.features.airgap.device.shares import report_shares
 from cluster.features.airgap.device.signing import check_shares, sign
-from cluster.features.airgap.protocol.bundles import share_epoch
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import NO_ID, KeygenFault, Kind, RecoveryAck, SignedMessage
@@ -39,18 +39,19 @@ BEHIND = (
 
 @dataclass(frozen=True, slots=True)
 class RunOptions:
-    """The owner's options for processing a bundle: a new policy, a size for new nonce pools, and accepting an
-    old bundle. `payees` has the payee files of other nodes' policy changes.
+    """The owner's options for processing a bundle: a new policy, and accepting an old bundle. `payees` has the
+    payee files of other nodes' policy changes.
     """
 
     policy: PolicyProposed | None = None
-    pool: int = 0
     older: bool = False
     payees: PayeeLists = NO_PAYEES
     is_joining: bool = False
     """True to complete a new wallet as soon as this device has every acknowledgement."""
     folder: str = "FOLDER"
     """The folder on the owner's drive, quoted for the commands that the screen advises."""
+    held: HeldNonces | None = None
+    """The nonces of a command that can wait for a second bundle."""
 
 
 def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
@@ -64,7 +65,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         if not run.begin():
             _resolve_rollback(run, owner)
         sender_role = run.node.roster.role_of(run.maker)
-        obey_links(run, owner)
+        run.obey_links()
         if run.node.roster.role_of(run.maker) != sender_role:
             raise StateError("the members have just changed; run this command again", code="roster-changed")
         check_shares(run)
@@ -78,7 +79,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         if run.brought.header.request_id == NO_ID:
             _advance_policies(run, owner, options.payees)
         else:
-            sign(run, owner)
+            sign(run, owner, options.held)
         if options.policy is not None:
             changes.propose(run, options.policy, owner)
         if run.brought.bundle.drill is not None:
@@ -87,8 +88,6 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
                 owner.tell(f"wallet {wallet.charter.name}: signed the drill, which moves no money")
         if run.brought.header.request_id == NO_ID:
             advance_members(run, owner)  # after all else in the bundle, since a link may remove its sender
-        for wallet in _signing_wallets(run) if options.pool else ():
-            run.do(partial(_new_pool, run, wallet, options.pool))
         report_shares(run, owner)
         return run.answer()
 
@@ -186,8 +185,3 @@ def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled
     turn.store(DrillSigned(at_ms, drill, 0, session_id, pubnonces, psigs, policy_ms), wallet.wallet_id)
     turn.store(DrillPassed(at_ms, drill, (me,)), wallet.wallet_id)
     return Drilled(wallet.wallet_id, pubnonces[0], psigs[0])
-
-
-def _new_pool(run: OfflineRun, wallet: Wallet, size: int, turn: Turn) -> None:
-    pool = run.pools.make(wallet, size, turn)
-    turn.send(Kind.POOL, run.maker, pool, wallet_id=wallet.wallet_id, session_id=share_epoch(wallet))

@@ -25,13 +25,11 @@ _ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
         NonceError,
         "the online nodes lost their nonces for this bundle after a restart, a sleep or a change of members",
     ),
-    Outcome.POOL_SHORT: (
-        partial(NonceError, code="pool-missing"),
-        "signing with two offline devices needs nonce pools and cannot use a recovery leaf; "
-        "too few pool nonces are known for: {who} (see `assent pages air-gapped-signer`)",
-    ),
     Outcome.TOO_LARGE: (UsageError, "the request is too large for one bundle; spend fewer coins at once"),
-    Outcome.WHICH_NODE: (partial(UsageError, code="missing-option"), "choose the device with --to: {who}"),
+    Outcome.WHICH_NODE: (
+        partial(UsageError, code="missing-option"),
+        "choose the device with --to: {who} (and any other that must sign with --with)",
+    ),
     Outcome.UNKNOWN: (
         partial(UsageError, code="unknown-id"),
         "the coordinator has no such open request{open}",

@@ -41,18 +41,8 @@ def advance_members(run: OfflineRun, owner: Owner) -> None:
     """Store a bundle's statements, do the steps of resharing that are due, and ask the owner about each open change."""
     offer = Offer((), run.brought.bundle.statements)
     run.do(lambda turn: accept(run.node.members.roster_store, offer, turn.now.wall_ms, turn.store))
-    obey_links(run, owner)
-    ask_about_changes(run, owner)
-
-
-def obey_links(run: SignerRun, owner: Owner) -> None:
-    """Rebuild the node if this run has completed a link, and destroy the nonce pools of shares that have ended."""
     run.obey_links()
-    for wallet in run.pools.burn_outdated(run.node.heads.lineage):
-        owner.tell(
-            f"wallet {wallet.charter.name}: its nonce pool does not fit its present shares, and was destroyed; "
-            "create another with `assent offline sign --pool 256`"
-        )
+    ask_about_changes(run, owner)
 
 
 def ask_about_changes(run: SignerRun, owner: Owner, only: bytes = b"") -> dict[bytes, bool]:
@@ -75,7 +65,7 @@ def ask_about_changes(run: SignerRun, owner: Owner, only: bytes = b"") -> dict[b
             continue
         answers[change.id] = approved
         _report_answer(run, change, owner)
-        obey_links(run, owner)
+        run.obey_links()
     return answers
 
 
@@ -99,7 +89,7 @@ def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:
 def answer_without_bundle(premises: RunContext, owner: Owner) -> SignerRun:
     """Ask about the stored changes, do the steps of resharing that are due, and return the run."""
     run = without_bundle(premises)
-    obey_links(run, owner)
+    run.obey_links()
     ask_about_changes(run, owner)
     report_shares(run, owner)
     return run

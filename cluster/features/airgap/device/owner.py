@@ -29,11 +29,6 @@ class Owner(Protocol):
     def confirms(self, ticket: Ticket) -> Answer:
         """Ask the owner to approve or reject the payment that was shown."""
 
-    def pool_words(self, words: str) -> bool:
-        """Ask the owner for the nonce pool's two-word code, which they wrote down after its last use. Return
-        True if it equals `words`; a mismatch suggests a disk rollback. Never display `words`.
-        """
-
     def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
         """Ask the owner to approve a proposed wallet."""
 

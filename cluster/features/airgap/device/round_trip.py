@@ -1,6 +1,6 @@
 """Runs an air-gapped signer on one bundle, committing each step and producing one answer.
 
-The device's clock is never read. The bundle's timestamp serves as the current time, so that the bundle's
+The device's date is never used. The bundle's timestamp serves as the current time, so that the bundle's
 messages do not count as expired. That timestamp comes from an untrusted coordinator, so it neither advances the
 clock that policies use nor frees up any spending limit.
 """
@@ -12,7 +12,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, fields
 
 from cluster.errors import UsageError
-from cluster.features.airgap.device.pool import Pools, PoolStorage
 from cluster.features.airgap.protocol.bundled_board import (
     ANSWER_ROOM,
     PAYMENT_ROOM,
@@ -34,6 +33,7 @@ from cluster.protocol.messages.offline import (
     Bundle,
     BundleAnswer,
     Drilled,
+    HeldOffline,
     Reserved,
     SignedOffline,
 )
@@ -106,7 +106,6 @@ class RunContext:
     vault: Vault
     judge: Judge
     chain: RecordLog
-    drawer: PoolStorage
     commit: Callable[[Sequence[Record]], object]
     entropy: Callable[[], bytes]
     load: Callable[[], RunContext]
@@ -151,7 +150,6 @@ class SignerRun:
         self.node.notes.device = Device.AIR_GAPPED
         self.node.members.counts_delays = self.node.asks_oracles = False
         premises.judge.use_oracles(lambda subject, now: self.stated(subject))
-        self.pools = Pools(premises.vault, premises.drawer, premises.chain, self.node.keygen.wallets)
 
     @property
     def ended_changes(self) -> list[bytes]:
@@ -182,10 +180,8 @@ class SignerRun:
     def obey_links(self) -> None:
         """Rebuild the node after each link that this run has completed, as an online node's process does."""
         while self.node.next_roster is not None:
-            moved = self.pools.moved
             self.premises.reload()
             self._take_node()
-            self.pools.moved = moved
             self._apply_step(self.node.start(self.now, self.premises.entropy()))
 
     def begin(self) -> bool:
@@ -203,8 +199,6 @@ class SignerRun:
             node.heads.confirm_offline(turn)
 
         self.do(compare)
-        for wallet_id in () if node.heads.quarantine is None else node.keygen.wallets:
-            self.pools.burn(wallet_id)
         return node.heads.settled
 
     def apply_owner_command(self, reply: OwnerCommand) -> None:
@@ -241,6 +235,7 @@ class OfflineRun(SignerRun):
         self.brought, self.maker = brought, brought.header.sender
         self.verdict: SignedMessage | None = None
         self.signed: list[SignedOffline] = []
+        self.held: list[HeldOffline] = []
         self.drilled: list[Drilled] = []
         self._newer_run: OfflineRunRecord | None = None
         self.has_all_acks = False
@@ -305,7 +300,7 @@ class OfflineRun(SignerRun):
         bundled, board = self.brought.bundle.board, self.node.board
         unknown = unknown_to_coordinator(bundled, board, header.request_id, self.now.wall_ms)
         has_statements = self.is_behind or any(map(self._is_worth_the_way, unknown))
-        if not (has_statements or news or self.verdict or self.drilled or changes != Offer()):
+        if not (has_statements or news or self.verdict or self.held or self.drilled or changes != Offer()):
             return None
         unique = {
             (message.header.kind, message.header.request_id, message.body): message.signed
@@ -324,6 +319,8 @@ class OfflineRun(SignerRun):
                 bundled, board, unknown, ANSWER_ROOM if header.request_id == NO_ID else PAYMENT_ROOM
             ),
             lacked_stops=lacked_stops(bundled, board, self.now.wall_ms),
+            offline=self.brought.bundle.offline,
+            held=tuple(self.held),
         )
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         kind, epoch = Kind.BUNDLE_ANSWER, header.session_id

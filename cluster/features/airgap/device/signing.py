@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from cluster.errors import NonceError, Refused, one_line
+from cluster.errors import NonceError, Refused, UsageError, one_line
+from cluster.features.airgap.device.held_nonces import HeldNonces
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun
 from cluster.features.airgap.device.verified_quorum import VerifiedQuorum, verify_quorums
@@ -14,21 +15,23 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
-from cluster.protocol.messages.offline import SignedOffline
+from cluster.protocol.messages.offline import HeldOffline, SignedOffline
 from cluster.protocol.messages.statements import statement_of
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.wallets.scheme import Signer
 from cluster.signer.node.owner_commands import NothingToAnswer
 from cluster.signer.node.requests.ticket import State, Ticket
+from curve import tagged_hash
 from policy.judging import tags
 from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
 
-_NEW_POOL = "create a new pool (`assent offline export`, then `assent offline sign --pool 256`)"
 
+def sign(run: OfflineRun, owner: Owner, held: HeldNonces | None) -> None:
+    """Sign the imported payment if this air-gapped signer's policy and owner approve. Leave the results in `run`.
 
-def sign(run: OfflineRun, owner: Owner) -> None:
-    """Sign the imported payment if this air-gapped signer's policy and owner approve. Leave the results in `run`."""
+    If another air-gapped signer must sign first, put new nonces into `held` instead. Any other answer wipes those.
+    """
     ticket, roster = _ticket(run), run.node.roster
     run.do(run.node.rejections.end_by_date)
     brought = run.brought
@@ -50,15 +53,23 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         _ask(run, ticket, owner)
     if ticket.live and ticket.judgement.approves:
         chosen = run.do(partial(_acceptable_quorums, run, ticket, quorums))
-        if any(item.first is not None and _stored_signature(ticket, item) is None for item in chosen):
-            chosen = _within_pool(run, ticket, chosen, owner)
-        run.signed = _sign_quorums(run, ticket, chosen)
+        ready = [quorum for quorum in chosen if _can_sign(ticket, quorum, held)]
+        if not ready:
+            if any(quorum.own for quorum in chosen):
+                owner.tell(
+                    "This device no longer has the nonces of its first answer, so the signers start again."
+                )
+            run.held = run.do(partial(_hold_nonces, run, ticket, chosen, held))
+            return
+        run.signed = _sign_quorums(run, ticket, _without_larger(ready), held)
     elif ticket.is_rejected:
         owner.tell("Not signed, because you rejected it.")
     else:
         owner.tell("Not signed. This device's policy says:")
         for reason in ticket.judgement.reasons or ticket.judgement.codes:
             owner.tell(f"  {one_line(reason)}")
+    if held is not None:
+        held.wipe()
     run.verdict = run.do(lambda turn: turn.write(ticket, Kind.VERDICT, run.maker, ticket.verdict(turn)))
 
 
@@ -138,7 +149,7 @@ def _ask(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
 def _acceptable_quorums(
     run: OfflineRun, ticket: Ticket, quorums: Sequence[VerifiedQuorum], turn: Turn
 ) -> list[VerifiedQuorum]:
-    """Return the quorums to sign for: those that this node's policy accepts, except any that contains another."""
+    """Return the quorums that this node's policy accepts. Raise BadMessage if there is none."""
     node, judgement = run.node, ticket.judgement
     mine = seat_of(node.roster, node.me, judgement.policy_digest)
     chosen: list[VerifiedQuorum] = []
@@ -151,7 +162,7 @@ def _acceptable_quorums(
         )
         lacks += _distrusted(run, ticket, quorum)
         faults += lacks
-        if not lacks and not any(smaller.signers <= quorum.signers for smaller in chosen):
+        if not lacks:
             chosen.append(quorum)
     if not chosen:
         raise BadMessage("bundle-quorum", f"this device accepts none of its quorums ({faults[0]})")
@@ -166,49 +177,61 @@ def _distrusted(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum) -> list
     return [f"{run.node.roster.name_of(key)} is suspended here, or has left the cluster" for key in barred]
 
 
-def _within_pool(
-    run: OfflineRun, ticket: Ticket, chosen: list[VerifiedQuorum], owner: Owner
-) -> list[VerifiedQuorum]:
-    """Return the quorums for which the nonce pool still has nonces. Raise NonceError if there are none.
+def _without_larger(quorums: Sequence[VerifiedQuorum]) -> list[VerifiedQuorum]:
+    """Leave out each quorum that contains an earlier one."""
+    kept: list[VerifiedQuorum] = []
+    for quorum in quorums:
+        if not any(smaller.signers <= quorum.signers for smaller in kept):
+            kept.append(quorum)
+    return kept
 
-    Before new nonces are used, the owner must type the pool code kept on paper, which rules out a disk
-    rollback.
-    """
-    pool = run.pools.find(ticket.wallet_id, run.node.heads.lineage)
-    if pool is None or pool.digest != run.brought.bundle.pool:
-        raise NonceError(
-            f"this device does not have the nonce pool that the bundle uses; {_NEW_POOL}", code="pool-missing"
+
+def _can_sign(ticket: Ticket, quorum: VerifiedQuorum, held: HeldNonces | None) -> bool:
+    if not quorum.is_complete:
+        return False
+    if quorum.own is None or _stored_signature(ticket, quorum) is not None:
+        return True
+    # The records show a use that a restored memory snapshot has forgotten.
+    is_used = any(record.pubnonces == quorum.own for record in ticket.signed.values())
+    return held is not None and held.has(_purpose(ticket), quorum.own) and not is_used
+
+
+def _purpose(ticket: Ticket) -> bytes:
+    return ticket.request_id + share_epoch(ticket.wallet)
+
+
+def _hold_nonces(
+    run: OfflineRun, ticket: Ticket, quorums: Sequence[VerifiedQuorum], held: HeldNonces | None, turn: Turn
+) -> list[HeldOffline]:
+    """Replace the held nonces with new ones for each quorum, and return their public parts."""
+    if held is None:
+        raise UsageError(
+            "another air-gapped signer must sign too, so this one must wait between two bundles; "
+            "read the bundle with `assent offline sign` at a terminal",
+            code="no-terminal",
         )
-    usable, used, count = [], pool.used, ticket.subject.count
-    for quorum in chosen:
-        if quorum.first is None or _stored_signature(ticket, quorum) is not None:
-            usable.append(quorum)
-        elif used <= quorum.first <= pool.size - count:
-            usable.append(quorum)
-            used = quorum.first + count
-    if not usable:
-        raise NonceError(
-            f"the bundle's nonces from this device's pool are used up; {_NEW_POOL}", code="pool-exhausted"
-        )
-    if used > pool.used and not owner.pool_words(pool.words):
-        run.pools.burn(ticket.wallet_id)
-        raise NonceError(
-            f"this disk may have been rolled back, so its nonce pool was destroyed; {_NEW_POOL}",
-            code="pool-destroyed",
-        )
-    return usable
+    held.begin(_purpose(ticket), ticket.expires_at_ms - turn.now.wall_ms)
+    derive = partial(run.premises.vault.held_pubnonces, ticket.subject)
+    parts = []
+    for quorum in quorums:
+        pubnonces = held.add(tagged_hash("assent/held/random", turn.random(), turn.head.hash), derive)
+        nonces = turn.write(ticket, Kind.NONCES, run.maker, Nonces(pubnonces, ticket.expires_at_ms))
+        parts.append(HeldOffline(tuple(sorted(quorum.signers)), nonces))
+    return parts
 
 
 def _stored_signature(ticket: Ticket, quorum: VerifiedQuorum) -> SignedRecord | None:
     return next((record for record in ticket.signed.values() if record.order_digest == quorum.digest), None)
 
 
-def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuorum]) -> list[SignedOffline]:
+def _sign_quorums(
+    run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuorum], held: HeldNonces | None
+) -> list[SignedOffline]:
     """Make partial signatures for each quorum in `chosen`, skipping any that fails. Raise BadMessage if all fail."""
     parts, faults = [], []
     for quorum in chosen:
         try:
-            parts.append(run.do(partial(_answer_for, run, ticket, quorum)))
+            parts.append(run.do(partial(_answer_for, run, ticket, quorum, held)))
         except BadMessage as bad:
             faults.append(bad)
     if not parts:
@@ -216,8 +239,10 @@ def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuor
     return parts
 
 
-def _answer_for(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: Turn) -> SignedOffline:
-    record = _stored_signature(ticket, quorum) or _sign_and_store(run, ticket, quorum, turn)
+def _answer_for(
+    run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, held: HeldNonces | None, turn: Turn
+) -> SignedOffline:
+    record = _stored_signature(ticket, quorum) or _sign_and_store(run, ticket, quorum, held, turn)
     write = partial(turn.write, ticket, addressee=run.maker, session_id=record.session_id)
     return SignedOffline(
         tuple(sorted(quorum.signers)),
@@ -226,20 +251,22 @@ def _answer_for(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: T
     )
 
 
-def _sign_and_store(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: Turn) -> SignedRecord:
+def _sign_and_store(
+    run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, held: HeldNonces | None, turn: Turn
+) -> SignedRecord:
     node, vault, subject, me = run.node, run.premises.vault, ticket.subject, _own_index(run, ticket)
     node.signing.verdicts.judge_again(ticket, turn)
     if not ticket.judgement.approves:
         raise BadMessage("policy-changed", "this device's policy no longer approves the request")
     tasks = subject.tasks(quorum.signers)
     try:
-        if quorum.first is None:
+        if quorum.own is None:
             part = vault.sign_last(
                 subject.wallet, subject.route.name, me, quorum.others, tasks, turn.random()
             )
         else:
-            sealed = run.pools.use_up(subject.wallet, quorum.first, subject.count, turn)
-            part = vault.sign_from_pool(subject.wallet, sealed, me, quorum.others, tasks)
+            assert held is not None  # `_can_sign` has checked it
+            part = vault.sign_held(subject, me, quorum.others, tasks, held.take(_purpose(ticket), quorum.own))
     except ValueError as error:
         raise BadMessage("order-nonces", str(error)) from None
     session_id = subject.session_id((*quorum.others, Signer(me, part[0])))

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from cluster.features.airgap.protocol.bundles import max_quorums, seat_of, share_epoch
-from cluster.protocol.messages.codec import BadMessage, encode, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Kind
-from cluster.protocol.messages.offline import Bundle, Pool, Quorum, Reserved
-from cluster.protocol.requests.approvals import Approval, check_cluster, read_approval
+from cluster.features.airgap.protocol.bundles import max_quorums, read_nonces, seat_of
+from cluster.protocol.messages.codec import BadMessage, encode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.offline import Bundle, Quorum, Reserved
+from cluster.protocol.requests.approvals import Approval, read_approval
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.routes import Route
@@ -23,29 +23,32 @@ class VerifiedQuorum:
     """A quorum that an air-gapped signer may sign for, verified against its members' signed messages.
 
     `others` holds the other signers' nonces, `seats` their roles and policies, and `approvals` the online
-    nodes' approvals. `first` is the index of the first nonce to use from this node's pool, or None if it signs
-    last with fresh nonces. `digest` is the key under which a signature for this quorum is stored.
+    nodes' approvals. `digest` is the key under which a signature for this quorum is stored.
+
+    `is_complete` is False while an air-gapped co-signer has not chosen its nonces. `own` has the nonces that this
+    node chose in an earlier answer, or None if it signs last with fresh ones.
     """
 
     signers: frozenset[int]
     others: tuple[Signer, ...]
     seats: tuple[Seat, ...]
     approvals: tuple[Approval, ...]
-    first: int | None
+    is_complete: bool
+    own: tuple[bytes, ...] | None
     digest: bytes
 
     def lacks(self, demands: Conditions, mine: Seat, route: Route) -> list[str]:
         """Describe each condition on co-signers in `demands` that this quorum does not meet.
 
-        Another air-gapped signer is represented only by its pregenerated nonces, which do not prove that it
-        approves. In FROST, a third signer can choose nonces that cancel those nonces, and then finish with any
+        Another air-gapped signer is represented only by its nonces, which do not prove that it
+        will sign. In FROST, a third signer can choose nonces that cancel those nonces, and then finish with any
         t shares. Where that attack is possible, the other air-gapped signer counts towards the threshold but
         towards no other condition.
         """
         problems = [text for _, text in demands.faults((mine, *self.seats))]
-        if problems or self.first is None or route.quorums is not None:
+        if problems or len(self.seats) == len(self.approvals) or route.quorums is not None:
             return problems
-        if len(self.others) == 1 or route.least == len(route.nodes):
+        if len(self.seats) == 1 or route.least == len(route.nodes):
             return []
         proven = [mine, *self.seats[: len(self.approvals)]]
         proven += [Seat("", NO_ID)] * (route.least - len(proven))
@@ -58,43 +61,46 @@ def verify_quorums(
     """Verify each set of signers that the coordinator proposes to this air-gapped signer, or raise BadMessage."""
     if not 0 < len(bundle.quorums) <= max_quorums(subject.count):
         raise BadMessage("bundle-quorum", "the bundle lists no quorum, or too many")
-    approvals, pools = _approvals(reserved, subject, bundle.made_at_ms), _pools(bundle, subject, roster)
+    approvals = _approvals(reserved, subject, bundle.made_at_ms)
+    offline = bundle.offline or (me,)
+    cosigners = [participant for participant in offline if participant != me]
     members, verified = subject.wallet.charter.members, []
     for quorum in bundle.quorums:
-        signers, drawn = _signers(quorum, subject, me), dict(quorum.drawn)
-        first = drawn.pop(me, None)
-        if not approvals.keys() >= set(quorum.online) or not pools.keys() >= drawn.keys():
+        signers = _signers((*quorum.online, *offline), offline, subject, me)
+        if not approvals.keys() >= set(quorum.online):
             raise BadMessage("approval-missing", "a signer's approval or nonces are missing")
         online = tuple(approvals[item] for item in quorum.online)
+        if not all(subject.route.group.nonces_valid(item.pubnonces) for item in online):
+            raise BadMessage("order-nonces", "a signer's nonces are not valid")
+        chosen = _offline_nonces(quorum, offline, subject)
+        own = chosen.pop(me, None)
+        if not subject.nonce_count:
+            chosen = dict.fromkeys(cosigners, ())
         others = [Signer(item.participant, item.pubnonces) for item in online]
-        others += [Signer(item, pools[item][at : at + subject.count]) for item, at in drawn.items()]
-        for nonces in (other.pubnonces for other in others):
-            if len(nonces) != subject.nonce_count or not subject.route.group.nonces_valid(nonces):
-                raise BadMessage("order-nonces", "a signer's nonces are not valid")
+        others += [Signer(participant, pubnonces) for participant, pubnonces in chosen.items()]
         seats = [seat_of(roster, item.identity, item.verdict.policy_digest) for item in online]
-        seats += [seat_of(roster, members[item].identity, NO_ID) for item in drawn]
-        digest = tagged_hash(
-            "assent/company", bundle.pool or NO_ID, session_binding(others, ()), encode(quorum)
+        seats += [seat_of(roster, members[item].identity, NO_ID) for item in cosigners]
+        digest = tagged_hash("assent/company", session_binding(others, ()), encode(quorum))
+        is_complete = len(chosen) == len(cosigners)
+        verified.append(
+            VerifiedQuorum(signers, tuple(others), tuple(seats), online, is_complete, own, digest)
         )
-        verified.append(VerifiedQuorum(signers, tuple(others), tuple(seats), online, first, digest))
     return verified
 
 
-def _signers(quorum: Quorum, subject: Subject, me: int) -> frozenset[int]:
-    offline = [participant for participant, _ in quorum.drawn] or [me]
-    named = [*quorum.online, *offline]
-    if (
-        me not in offline
-        or len(set(named)) != len(named)
-        or not subject.admits(frozenset(named), frozenset())
-    ):
+def _signers(named: Sequence[int], offline: Sequence[int], subject: Subject, me: int) -> frozenset[int]:
+    signers = frozenset(named)
+    if me not in offline or len(signers) != len(named) or not subject.admits(signers, frozenset()):
         raise BadMessage("order-signers", "the listed signers do not form a quorum with this device")
-    if quorum.drawn and (len(offline) == 1 or subject.route.name):
-        raise BadMessage(
-            "bundle-pool",
-            "a nonce pool can be used only with a second offline device, and not for a recovery leaf",
-        )
-    return frozenset(named)
+    return signers
+
+
+def _offline_nonces(quorum: Quorum, offline: Sequence[int], subject: Subject) -> dict[int, tuple[bytes, ...]]:
+    signers = (read_nonces(signed, subject) for signed in quorum.nonces)
+    nonces = {signer.participant: signer.pubnonces for signer in signers}
+    if len(nonces) != len(quorum.nonces) or not nonces.keys() <= set(offline):
+        raise BadMessage("bundle-mixed", "a quorum has nonces that are not those of its air-gapped signers")
+    return nonces
 
 
 def _approvals(reserved: Mapping[bytes, Reserved], subject: Subject, at_ms: int) -> dict[int, Approval]:
@@ -110,17 +116,3 @@ def _approvals(reserved: Mapping[bytes, Reserved], subject: Subject, at_ms: int)
                 raise BadMessage("bundle-mixed", "a node relayed nonces that it has not reserved")
             approvals[approval.participant] = approval
     return approvals
-
-
-def _pools(bundle: Bundle, subject: Subject, roster: Roster) -> dict[int, tuple[bytes, ...]]:
-    pools = {}
-    for message in (open_inner(signed, Kind.POOL) for signed in bundle.pools):
-        assert isinstance(message.body, Pool)
-        check_cluster(message, roster)
-        participant = subject.wallet.charter.participant(message.header.sender)
-        if participant is None or message.header.wallet_id != subject.wallet.wallet_id:
-            raise BadMessage("bundle-mixed", "a nonce pool in the bundle belongs to another wallet")
-        if message.header.session_id != share_epoch(subject.wallet):
-            raise BadMessage("bundle-mixed", "a nonce pool in the bundle was made for other shares")
-        pools[participant] = message.body.pubnonces
-    return pools

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
-from cluster.protocol.messages.kinds import NO_ID, Header, Heartbeat, Kind, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, Header, Heartbeat, Kind, Nonces, SignedMessage
 from cluster.protocol.messages.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
 from cluster.protocol.messages.statements import read_statement
 from cluster.protocol.requests.approvals import check_cluster, check_peer
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
-from curve import tagged_hash
 from policy.quorum import Seat
 
 BUNDLE_KINDS = (
@@ -22,7 +23,7 @@ BUNDLE_KINDS = (
 """The message kinds allowed in a bundle for an air-gapped signer. Order and clock messages are left out on purpose."""
 
 ANSWER_KINDS = (
-    Kind.HEARTBEAT, Kind.POOL,
+    Kind.HEARTBEAT,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
 )  # fmt: skip
 """The message kinds allowed in an air-gapped signer's answer."""
@@ -37,7 +38,7 @@ def max_quorums(inputs: int) -> int:
 
 
 def share_epoch(wallet: Wallet) -> bytes:
-    """Return the session id of a wallet's bundles, answers and pools: its share epoch, or zeros for the first."""
+    """Return the session id of a wallet's bundles and answers: its share epoch, or zeros for the first."""
     return NO_ID if wallet.holders is None else wallet.holders.id
 
 
@@ -114,9 +115,17 @@ def read_reserved(
     return message.header.sender, body
 
 
-def pool_digest(pubnonces: Iterable[bytes]) -> bytes:
-    """Return the digest that identifies an air-gapped signer's set of pre-generated nonces."""
-    return tagged_hash("assent/pool", *pubnonces)
+def read_nonces(signed: SignedMessage, subject: Subject) -> Signer:
+    """Verify and return an air-gapped signer's public nonces for a request. Raises BadMessage."""
+    message = open_inner(signed, Kind.NONCES)
+    header, body = message.header, message.body
+    assert isinstance(body, Nonces)
+    participant = subject.wallet.charter.participant(header.sender)
+    if participant is None or header.request_id != subject.request_id:
+        raise BadMessage("bundle-mixed", "an air-gapped signer's nonces belong to another request")
+    if len(body.pubnonces) != subject.nonce_count or not subject.route.group.nonces_valid(body.pubnonces):
+        raise BadMessage("order-nonces", "a signer's nonces are not valid")
+    return Signer(participant, body.pubnonces)
 
 
 def seat_of(roster: Roster, identity: bytes, policy_digest: bytes) -> Seat:

@@ -34,7 +34,7 @@ CARRIED = Approvals([], [], [], [], [], 2, True, StillNeeded((Act("carry", 1, ("
     ],
 )
 def test_a_failed_export_names_its_cause(monkeypatch, changes, cause):
-    def export(*_, drill):
+    def export(*_, drill, coordinator):
         raise Waiting("too few approvals", code="awaiting-approval")
 
     monkeypatch.setattr(trip_checks, "export_bundle", export)

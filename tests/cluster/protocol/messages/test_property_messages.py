@@ -72,7 +72,7 @@ RARE = {
     Kind.POLICY_CONSENT,
     Kind.POLICY_ENDED,
 }
-BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
+BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER}
 """These are only sent inside bundles. tests/cluster/features/airgap/device/test_bad_bundles.py mutates them."""
 OLD_PAYEES = {
     Kind.PAYEE_PROPOSAL,

@@ -64,8 +64,8 @@ def altered(world, good, random):
         Quorum((2,)),
         Quorum((0, 0)),
         Quorum((7,)),
-        Quorum((0,), ((2, 0),)),
-        Quorum((), ((1, 0), (2, 0))),
+        Quorum((0,), (entry.nonces,)),
+        Quorum((), (entry.nonces,)),
     ]:
         yield forged(world, good, quorums=(quorum,))
     yield forged(world, good, quorums=())
@@ -130,10 +130,10 @@ def test_a_date_far_ahead_does_not_shut_the_device(world):
 
 def test_whatever_its_own_maker_alters_breaks_neither_end():
     world, random = SafeWorld(away=2).with_wallet(), Random(2)
-    world.round_trip(None, "node1", pool=2)
-    pool = unwrap(world.visit(world.export(None, "node2"), pool=2)).answer
-    world.hand_in(wrap(AnswerEnvelope(pool)))
-    bundle = world.export(world.asks(), "node2", "node1")
+    view = world.asks()
+    first = unwrap(world.visit(world.export(view, "node1", "node2"), "node1")).answer
+    world.hand_in(wrap(AnswerEnvelope(first)))
+    bundle = world.export(view, "node2", "node1")
     answer = unwrap(world.visit(bundle)).answer
 
     def again(signed, name):
@@ -148,9 +148,10 @@ def test_whatever_its_own_maker_alters_breaks_neither_end():
         for key in ("nonces", "psigs"):
             lie = forged(world, answer, signed=(replace(part, **{key: again(getattr(part, key), "node2")}),))
             outcomes.add(world.errand(BundleAsk(answer=lie)).outcome)
-        lie = forged(world, pool, letters=(again(body(pool).letters[0], "node2"),))
+        held = body(first).held[0]
+        lie = forged(world, first, held=(replace(held, nonces=again(held.nonces, "node1")),))
         outcomes.add(world.errand(BundleAsk(answer=lie)).outcome)
-    assert outcomes == {Outcome.SENSELESS, Outcome.AWAITED, Outcome.TAKEN}
+    assert outcomes == {Outcome.SENSELESS, Outcome.NEXT_SIGNER}
     assert len(world.signed("node2")) == 1
 
 

@@ -6,9 +6,8 @@ from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 from worlds.codes import has_code
 from worlds.policed import FRIENDS
 
-from cluster.errors import NonceError, Refused, UsageError
+from cluster.errors import Refused, UsageError
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
-from cluster.protocol.records.log import Anchored
 from cluster.signer.node.owner_commands import PolicyProposed
 
 
@@ -56,18 +55,3 @@ def test_one_witness_shortens_no_cooldown():
     lie = forged(world, first, changes=(replace(body(first).changes[0], known_ms=9 * DAY_MS),))
     world.visit(wrap(BundleEnvelope(forged(world, good, reserved=(lie, second)))))
     assert world.keepers["node2"].visit.node.policies.own.pending
-
-
-@pytest.mark.parametrize("since", ["another pool", "a lost anchor"])
-def test_a_pool_serves_no_more_after(since):
-    world = SafeWorld(away=2).with_wallet()
-    for name in world.offline:
-        world.round_trip(None, name, pool=2)
-    bundle = world.export(world.asks(), "node2", "node1")
-    if since == "another pool":
-        world.round_trip(None, "node2", pool=2)
-    else:
-        world.seats["node2"].anchor, world.keepers["node2"].accepts = Anchored(fault="it is missing"), True
-    with pytest.raises(NonceError) as raised:
-        world.visit(bundle)
-    assert raised.value.code == "pool-missing"

@@ -12,7 +12,7 @@ from worlds.spends import STRANGER, payment
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.signer import MAX_RESERVED
 from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.codec import header_of, seal_message, stored_message
+from cluster.protocol.messages.codec import header_of, seal_message
 from cluster.protocol.messages.kinds import (
     NO_ID,
     Kind,
@@ -92,19 +92,6 @@ def test_nonces_that_cancel_another_s_spoil_only_their_own_quorum():
     assert world.hand_in(answer).outcome is Outcome.FINAL
 
 
-def test_nonces_that_are_copied_take_no_quorum_s_numbers():
-    world = SafeWorld(3, 4, away=2).with_wallet()
-    for name in world.offline:
-        world.round_trip(None, name, pool=8)
-    view = world.asks()
-    copied = body(entries(world, world.export(view, *world.offline))["node1"].nonces).pubnonces
-    world.restart("coord")
-    world.later(0)
-    lies(world, "node0", lambda said: [with_nonces(world, said, pubnonces=copied)])
-    quorums = body(unwrap(world.export(view, *world.offline)).bundle).quorums
-    assert [one.online for one in quorums] == [(0,), (1,)]
-
-
 @pytest.mark.parametrize("lie", ["false part", "expires at once", "unwanted"])
 def test_a_node_that_plays_offline_uses_up_neither_nonces_nor_sessions(lie):
     world = SafeWorld(policy=needing("role2") if lie == "unwanted" else FRIENDS).with_wallet()
@@ -153,18 +140,6 @@ def test_long_announcements_leave_space_for_all_else():
     world.perform("node1", world.node("node1").visited(announce, world.now, world.entropy()))
     world.run(ms=100)
     assert body(unwrap(world.visit(world.export(drill=world.entropy()))).answer).drilled
-
-
-def test_pools_fill_no_coordinator_s_disk():
-    world = SafeWorld().with_wallet()
-    answer = unwrap(world.visit(world.export(), pool=1)).answer
-    [pool] = (one for one in body(answer).letters if stored_message(one).header.kind is Kind.POOL)
-    flood = forged(world, answer, letters=tuple(forged(world, pool, place=(0, i)) for i in range(100)))
-    for ms, kept in [(0, 8), (0, 8), (DAY_MS, 16)]:
-        world.restart("coord")
-        world.later(ms)
-        world.errand(BundleAsk(answer=flood))
-        assert sum(one.kind == "pool" for one in world.seats["coord"].disk) == kept
 
 
 def test_one_client_cannot_use_up_the_nonce_slots_of_another():

@@ -2,13 +2,14 @@
 """No nonce made for old shares signs with new ones, and a bundle or answer from before a change blames nobody."""
 
 import pytest
-from worlds.air_gapped import body, forged, needing
+from worlds.air_gapped import forged, needing
 from worlds.air_gapped_nodes import SPARE, DealingWorld
 from worlds.codes import has_code
 
-from cluster.errors import NonceError, UsageError
-from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
+from cluster.errors import NonceError
+from cluster.features.airgap.device.envelope import AnswerEnvelope, unwrap, wrap
 from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.offline import Outcome
 
 BOTH = ("node2", "node3")
@@ -17,16 +18,6 @@ BOTH = ("node2", "node3")
 @pytest.fixture
 def world():
     world = DealingWorld().with_wallet()
-    yield world
-    assert not world.complaints()
-
-
-@pytest.fixture
-def pooled():
-    """A 3-of-4 whose two air-gapped signers have pools."""
-    world = DealingWorld(3, 4, away=2).with_wallet()
-    for name in BOTH:
-        world.trip(name, pool=8)
     yield world
     assert not world.complaints()
 
@@ -89,61 +80,22 @@ def test_a_signer_whose_answer_has_not_arrived_refuses_payments_with_the_old_sha
     assert world.round_trip(view, SPARE).outcome is Outcome.FINAL
 
 
-def refresh(world, **wishes):
-    """Refresh a 3-of-4, in which node2 deals and then receives, and node3 completes the link."""
+def test_nonces_that_were_held_for_old_shares_do_not_sign_with_new_ones():
+    world = DealingWorld(3, 4, away=2).with_wallet()
+    view, bundle = open_payment(world, *BOTH)
+    old = world.visit(bundle, "node2")
+    world.restart("node1")
     world.refreshes()
-    assert "once the dealers are complete" in world.trip("node2")
-    world.trip("node2")
-    screen = world.trip("node3", **wishes)
+    for name in ("node2", "node2", "node3", "node2"):
+        world.trip(name)
     assert world.shares("coord", world.wallet).links
-    return screen
+    assert world.hand_in(old).outcome is Outcome.NONCES_LOST
+    # A coordinator that lies relays them all the same.
+    world.hand_in(wrap(AnswerEnvelope(forged(world, unwrap(old).answer, {"session_id": epoch(world, view)}))))
+    world.round_trip(view, *BOTH[::-1])
+    assert world.visit_in_turn(view, *BOTH) == ["node2", "node3", "node2"]
+    assert not world.complaints()
 
 
-def test_pools_end_with_their_shares_at_the_signers_and_at_the_coordinator(pooled):
-    assert "nonce pool does not fit its present shares" in refresh(pooled)
-    assert not any(pooled.keepers["node3"].pools.values())
-    pooled.wallet = pooled.current(pooled.wallet)
-    pooled.switch_off("node1")
-    view = pooled.asks()
-    with pytest.raises(NonceError, match="node2, node3", check=has_code("pool-missing")):
-        pooled.export(view, *BOTH)
-    assert "was destroyed" in pooled.trip("node2", pool=8)
-    pooled.trip("node3", pool=8)
-    pooled.round_trip(view, *BOTH)
-    assert pooled.round_trip(view, *BOTH[::-1]).outcome is Outcome.FINAL
-
-
-def test_a_pool_made_in_the_run_that_completes_the_link_is_for_the_new_share(pooled):
-    refresh(pooled, pool=8)
-    pooled.trip("node2", pool=8)
-    pooled.wallet = pooled.current(pooled.wallet)
-    pooled.switch_off("node1")
-    view = pooled.asks()
-    pooled.round_trip(view, *BOTH)
-    assert pooled.round_trip(view, *BOTH[::-1]).outcome is Outcome.FINAL
-
-
-def test_an_old_pool_stays_unusable_if_its_file_comes_back(pooled):
-    keeper = pooled.keepers["node3"]
-    _, old = open_payment(pooled, *BOTH[::-1])
-    pooled.visit(old, "node3")
-    saved = dict(keeper.pools)
-    pooled.restart("node1")
-    refresh(pooled)
-    keeper.pools.update(saved)
-    pooled.trip("node3")
-    assert not any(keeper.pools.values())
-
-
-def test_another_signers_pool_from_before_the_change_is_refused(pooled):
-    _, old = open_payment(pooled, *BOTH)
-    pooled.restart("node1")
-    refresh(pooled, pool=8)
-    pooled.trip("node2", pool=8)
-    pooled.wallet = pooled.current(pooled.wallet)
-    pooled.switch_off("node1")
-    new = unwrap(pooled.export(pooled.asks(label="new"), *BOTH)).bundle
-    mixed = forged(pooled, new, pools=body(unwrap(old).bundle).pools)
-    with pytest.raises(UsageError, match="made for other shares"):
-        pooled.visit(wrap(BundleEnvelope(mixed)), "node2")
-    assert not pooled.signed("node2")
+def epoch(world, view):
+    return header_of(unwrap(world.export(view, *BOTH)).bundle.letter).session_id

@@ -45,15 +45,16 @@ def test_one_visit_and_three_days_later_each_quorum_finishes(scheme, inputs, gon
 
 
 @pytest.mark.parametrize("kind", ["musig", "multi"])
-def test_by_a_recovery_leaf(kind):
+@pytest.mark.parametrize("away", [1, 3])
+def test_by_a_recovery_leaf(kind, away):
     leaves = (LeafPlan(name="late", kind=kind, keys=(0, 2), needed=2, older=10, after=0, wallet=bytes(32)),)
     policy = FRIENDS.replace("lists:", "leaves: [late]\nlists:").replace(
         "{pays_only", "{by_leaf: [late], pays_only"
     )
-    world = SafeWorld(policy=policy, safe=policy, leaves=leaves).with_wallet()
+    world = SafeWorld(policy=policy, safe=policy, leaves=leaves, away=away).with_wallet()
     view = world.asks(locked(world, 0, sequence=10), leaf="late")
-    assert world.round_trip(view).outcome is Outcome.FINAL
-    assert world.is_paid(view)
+    visited = world.visit_in_turn(view, *["node2", "node0"][:away])
+    assert len(visited) == (1 if away == 1 else 3 if kind == "musig" else 2)
 
 
 def test_two_inputs_fit_twelve_frames_both_ways(world):

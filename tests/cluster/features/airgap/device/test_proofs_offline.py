@@ -37,7 +37,7 @@ def screen(monkeypatch):
     def prompts(keeper):
         node, premises = keeper.visit.node, keeper.visit.premises
         signer = SimpleNamespace(premises=premises, party=SimpleNamespace(need_roster=lambda: node.roster))
-        return OwnerPrompts(SimpleNamespace(talk=lambda text, _: told.append(text)), signer)
+        return OwnerPrompts(SimpleNamespace(talk=lambda text, _: told.append(text), verbose=False), signer)
 
     monkeypatch.setattr(Keeper, "shown", lambda keeper, *what: prompts(keeper).shown(*what))
     monkeypatch.setattr(Keeper, "confirms", lambda keeper, ticket: prompts(keeper).confirms(ticket))

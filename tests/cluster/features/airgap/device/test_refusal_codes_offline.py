@@ -10,6 +10,7 @@ from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 from worlds.world import Seat, TestIdentity
 
 from cluster.errors import UsageError
+from cluster.features.airgap.device import signing
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.protocol.bundles import read_answer
 from cluster.protocol.messages.codec import BadMessage
@@ -32,12 +33,13 @@ def alone():
 
 
 @pytest.fixture(scope="module")
-def pooled():
-    """A bundle for node2, which signs with node1. Both are air-gapped and have a nonce pool."""
+def last():
+    """A bundle for node2, which signs after node1. Both are air-gapped."""
     world = SafeWorld(away=2).with_wallet()
-    for name in world.offline:
-        world.round_trip(None, name, pool=2)
-    return staged(world, "node2", "node1")
+    view = world.asks()
+    world.round_trip(view, "node1", "node2")
+    bundle = unwrap(world.export(view, "node2", "node1")).bundle
+    return SimpleNamespace(world=world, bundle=bundle, parts=body(bundle))
 
 
 def assert_refused(scene, code, **changes):
@@ -62,13 +64,19 @@ def with_nonces(scene, index, **changes):
         ("bundle-quorum", ()),
         ("order-signers", (Quorum(()),)),
         ("order-signers", (Quorum((0, 0)),)),
-        ("order-signers", (Quorum((), ((0, 0), (1, 0))),)),
-        ("bundle-pool", (Quorum((0,), ((2, 0),)),)),
-        ("approval-missing", (Quorum((), ((1, 0), (2, 0))),)),
+        ("order-signers", (Quorum((2,)),)),
     ],
 )
 def test_the_signers_must_be_a_quorum_with_this_device(alone, code, quorums):
     assert_refused(alone, code, quorums=quorums)
+
+
+def test_this_device_must_be_among_the_air_gapped_signers(alone):
+    assert_refused(alone, "order-signers", offline=(0, 1), quorums=(Quorum(()),))
+
+
+def test_each_online_signers_approval_must_be_in_the_bundle(alone):
+    assert_refused(alone, "approval-missing", reserved=(), quorums=(Quorum((0,)),))
 
 
 def test_a_quorum_must_meet_the_conditions_of_this_devices_policy():
@@ -122,28 +130,33 @@ def test_nonces_that_cancel_each_other_get_no_signature():
 
 
 @pytest.mark.parametrize(
-    "change", [{"by": "client"}, {"header": {"wallet_id": OTHER_ID}}, {"header": {"session_id": OTHER_ID}}]
+    ("code", "change"),
+    [
+        ("bundle-mixed", {"by": "client"}),
+        ("bundle-mixed", {"by": "node0"}),
+        ("bundle-mixed", {"header": {"request_id": OTHER_ID}}),
+        ("order-nonces", {"pubnonces": ()}),
+        ("order-nonces", {"pubnonces": (bytes(66),)}),
+    ],
 )
-def test_a_nonce_pool_must_be_a_members_for_this_wallet_and_its_shares(pooled, change):
-    pools = tuple(forged(pooled.world, pool, **change) for pool in pooled.parts.pools)
-    assert_refused(pooled, "bundle-mixed", pools=pools)
+def test_a_cosigners_nonces_must_be_its_own_valid_ones_for_this_request(last, code, change):
+    [nonces] = last.parts.quorums[0].nonces
+    assert_refused(last, code, quorums=(Quorum((), (forged(last.world, nonces, **change),)),))
 
 
-def test_the_other_signers_nonces_must_lie_within_its_pool(pooled):
-    assert_refused(pooled, "order-nonces", quorums=(Quorum((), ((1, 2), (2, 0))),))
+def test_a_cosigner_has_one_set_of_nonces_in_a_quorum(last):
+    assert_refused(last, "bundle-mixed", quorums=(Quorum((), last.parts.quorums[0].nonces * 2),))
 
 
-def test_the_policy_is_checked_again_after_the_last_question_to_the_owner():
-    world = SafeWorld(away=2).with_wallet()
-    for name in world.offline:
-        world.round_trip(None, name, pool=2)
-    scene, keeper = staged(world, "node2", "node1"), world.keepers["node2"]
+def test_the_policy_is_checked_again_before_each_signature(monkeypatch):
+    scene = staged(SafeWorld(policy=needing("role2")).with_wallet())
+    without_larger = signing._without_larger
 
-    def freeze_and_confirm(words):
-        keeper.visit.apply_owner_command(Freeze(world.wallet.wallet_id, DAY_MS))
-        return True
+    def freeze_first(quorums):
+        scene.world.keepers["node2"].visit.apply_owner_command(Freeze(scene.world.wallet.wallet_id, DAY_MS))
+        return without_larger(quorums)
 
-    keeper.pool_words = freeze_and_confirm
+    monkeypatch.setattr(signing, "_without_larger", freeze_first)
     assert_refused(scene, "policy-changed")
 
 

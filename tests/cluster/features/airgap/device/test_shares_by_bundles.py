@@ -159,9 +159,8 @@ def test_a_retiring_signer_gets_only_what_it_needs_to_acknowledge(four):
     four.restart("node2")
     bundle = four.export(None, "node3", drill=bytes(32))
     assert (body(unwrap(bundle).bundle).reserved, body(unwrap(bundle).bundle).drill) == ((), None)
-    answer = four.visit(bundle, pool=4)
+    answer = four.visit(bundle)
     assert "holds no new share and has acknowledged" in four.screen("node3")
-    assert not four.keepers["node3"].pools
     for _ in range(2):
         assert four.hand_in(answer).outcome is Outcome.TAKEN
         four.settle(6_000)
@@ -226,7 +225,7 @@ def test_a_long_history_leaves_out_the_share_links_that_the_signer_has_acknowled
 def test_bundles_and_answers_name_no_share_epoch_before_the_first_resharing(world):
     world.switch_off("node1")
     bundle = world.export(world.asks())
-    answer = unwrap(world.visit(bundle, pool=1)).answer
+    answer = unwrap(world.visit(bundle)).answer
     messages = (unwrap(bundle).bundle, answer, *body(answer).letters)
     assert {header_of(message.letter).session_id for message in messages} == {NO_ID}
 
