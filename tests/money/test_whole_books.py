@@ -21,7 +21,12 @@ from assent._client.channels.news_line import news_line
 from assent._client.payment_state.channel_history import lightning_history, moved_amounts
 from cluster.features.channels.host import movements as listing
 from cluster.features.channels.protocol.movements import AskMovements, ListedMovement, MovementCursor
-from cluster.features.channels.protocol.payments import AskPayments, ConfirmBooked
+from cluster.features.channels.protocol.payments import (
+    AskInvoices,
+    AskPayments,
+    CancelInvoices,
+    ConfirmBooked,
+)
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.store import Store
 from cluster.protocol.records.listed import MemoryLog
@@ -72,7 +77,7 @@ def test_the_receipts_and_payments_of_another_member_have_rows_and_no_events(pur
     dashboard.check_client("channels")
     with cluster.as_web():
         [sold] = sell(cluster)
-        invoice = cluster.invoice(4_000_000, note="=1+1\x1b[2J")
+        invoice = cluster.invoice(4_000_000, note="severance for employee 17")
         [preimage] = cluster.be_paid(invoice, 4_000_500, total_msat=4_000_500)
         paid = cluster.pay_invoice(cluster.peer_invoice(7_000_000)[0]).payment.payment_hash
     if reader == "service":
@@ -82,8 +87,8 @@ def test_the_receipts_and_payments_of_another_member_have_rows_and_no_events(pur
     )
     assert [(row["kind"], row["id"], int(row["channel_msat"]), row["note"]) for row in rows] == [
         ("received", sold, MSAT, ROUTE),
-        ("received", invoice.payment_hash.hex(), 4_000_000, "'=1+1\\x1b[2J"),
-        ("overpaid", invoice.payment_hash.hex(), 500, "'=1+1\\x1b[2J"),
+        ("received", invoice.payment_hash.hex(), 4_000_000, ""),
+        ("overpaid", invoice.payment_hash.hex(), 500, ""),
         ("invoice", paid.hex(), -7_000_000, ""),
     ]
     assert {(row["origin"], row["status"]) for row in rows} == {("member: web", "confirmed")}
@@ -91,8 +96,29 @@ def test_the_receipts_and_payments_of_another_member_have_rows_and_no_events(pur
     assert not events(purse) and purse("invoice", "list")["invoices"] == []
     assert {entry["member"] for entry in purse("history", *CHANNELS)["lightning"]} == {"web"}
     text = purse.printed("history", *CHANNELS)
-    assert text.count("by web") == 3 and "\x1b" not in text and "no receipt" not in text
+    assert text.count("by web") == 3 and "severance" not in text and "no receipt" not in text
     dashboard.check_client("channels")
+
+
+def test_only_its_author_is_sent_the_note_of_an_invoice(purse):
+    cluster = purse.cluster
+
+    def told():
+        [listed] = cluster.ask_news(AskMovements(MovementCursor())).movements.movements
+        requests = (AskInvoices((listed.payment_hash,)), CancelInvoices((listed.payment_hash,)))
+        return listed.note, [bool(cluster.ask_news(asks).invoices[0].invoice) for asks in requests]
+
+    with cluster.as_web():
+        cluster.be_paid(cluster.invoice(4_000_000, note="severance"))
+        assert told() == ("severance", [True, True])
+    assert told() == ("", [False, False])
+
+
+def test_a_hosts_note_stays_text(purse):
+    add_to_pages(purse.cluster, invented(1, member="web", note="=1+1\x1b[2J"))
+    sell_on_web(purse.cluster)
+    assert "'=1+1\\x1b[2J" in [row["note"] for row in of_kind(exported(purse), "received")]
+    assert "\x1b" not in purse.printed("history", *CHANNELS)
 
 
 def test_a_client_books_its_own_receipts_and_payments_only_as_its_own(purse):

@@ -89,10 +89,21 @@ class Invoices:
         """Return the invoice with this hash, or None."""
         return self._shelf.get(payment_hash)
 
-    def news(self, payment_hash: bytes) -> InvoiceNews:
+    def news(self, payment_hash: bytes, client: bytes) -> InvoiceNews:
         """Return the news of the invoice with this hash."""
         issued = self.find(payment_hash)
-        return InvoiceNews(payment_hash, refused=_UNKNOWN) if issued is None else issued.news()
+        return (
+            InvoiceNews(payment_hash, refused=_UNKNOWN) if issued is None else self._news_for(issued, client)
+        )
+
+    def is_made_by(self, issued: Issued, client: bytes) -> bool:
+        """Return True if a client has asked for an invoice. It keeps its name when it takes new keys."""
+        roster = self._wallet.context.roster
+        return roster.name_of(issued.client) == roster.name_of(client)
+
+    def _news_for(self, issued: Issued, client: bytes) -> InvoiceNews:
+        """Leave out the text of another client's invoice, which holds that client's note."""
+        return issued.news() if self.is_made_by(issued, client) else replace(issued.news(), invoice="")
 
     def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
         """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
@@ -112,7 +123,8 @@ class Invoices:
         news = []
         for each in old:
             try:
-                news.append((self.find(each.lock.payment_hash) or self._restore(each, client)).news())
+                issued = self.find(each.lock.payment_hash) or self._restore(each, client)
+                news.append(self._news_for(issued, client))
             except Refusal as refusal:
                 news.append(InvoiceNews(each.lock.payment_hash, refused=shown(refusal)))
         return news
@@ -146,7 +158,7 @@ class Invoices:
             raise log.obstacle()
         for payment_hash in hashes:
             try:
-                news.append(self._cancel(payment_hash, client).news())
+                news.append(self._news_for(self._cancel(payment_hash, client), client))
             except Refusal as refusal:
                 news.append(InvoiceNews(payment_hash, refused=shown(refusal)))
         return news

@@ -73,7 +73,7 @@ class Money:
         self.forwarder = Forwarder(wallet, self.hints, self._receiver)
         self._fees = FeeFollower(wallet)
         self.settlements, self.earnings = Settlements(wallet), Earnings(wallet)
-        self.movements = Movements(wallet)
+        self.movements = Movements(wallet, self.invoices)
         self._returns = Returns(wallet)
         self._refill_at_ms = 0
         self._has_run = False
@@ -103,7 +103,7 @@ class Money:
         if isinstance(asks, AskQuote | AskNeeds | PayInvoices | AskPayments):
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
-            news = [self.invoices.news(payment_hash) for payment_hash in asks.hashes]
+            news = [self.invoices.news(payment_hash, message.header.sender) for payment_hash in asks.hashes]
         elif isinstance(asks, CancelInvoices):
             news = self.invoices.cancel(asks.hashes, message.header.sender)
         elif isinstance(asks, RestoreInvoices):
@@ -174,7 +174,8 @@ class Money:
         hashes, cursor = receipts.page(client, after)
         if not self._wallet.log.leads:
             hashes = [*hashes, *self.invoices.unsettled(client)][:MAX_BATCH]
-        news = replace(blank_news(self._wallet), invoices=tuple(map(self.invoices.news, hashes)))
+        invoices = tuple(self.invoices.news(payment_hash, client) for payment_hash in hashes)
+        news = replace(blank_news(self._wallet), invoices=invoices)
         send_news(self._wallet, message, replace(news, cursors=(cursor, receipts.end(client))))
 
     def _send_held(self) -> None:

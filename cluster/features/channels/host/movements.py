@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.invoices import INVOICES, Issued
+from cluster.features.channels.host.invoices import INVOICES, Invoices, Issued
 from cluster.features.channels.host.paying.ledger import Ended, Stored
 from cluster.features.channels.protocol.movements import PAGE, ListedMovement, MovementCursor, MovementPage
 from cluster.features.channels.protocol.unstored import read_metadata
@@ -26,8 +26,9 @@ _KINDS = "channel-item", "host-payment"
 class Movements:
     """Makes the pages, and knows how far each client has come."""
 
-    def __init__(self, wallet: WalletParts) -> None:
+    def __init__(self, wallet: WalletParts, invoices: Invoices) -> None:
         self._wallet = wallet
+        self._invoices = invoices
         self._booked = wallet.shelves.add("movements-booked", int)
         """By the name of each client that has asked, the time before which it has booked all."""
 
@@ -72,16 +73,20 @@ class Movements:
                 issued = decode(payload, Issued)
                 # A client books its own unstored invoices by its MAC, from `AskReceipts`.
                 if issued.preimage and not (issued.metadata and issued.client == client):
-                    yield self._receipt(issued)
+                    yield self._receipt(issued, client)
         elif isinstance(entry, HostPaymentRecord) and entry.has_ended:
             ended = decode(entry.payload, Stored).item
             if isinstance(ended, Ended):
                 yield from self._payments(ended, entry.at_ms)
 
-    def _receipt(self, issued: Issued) -> ListedMovement:
+    def _receipt(self, issued: Issued, client: bytes) -> ListedMovement:
+        """List a receipt. A route is public and names a sale, but only its author reads a client's note."""
         lock = issued.asked.lock
         terms = read_metadata(lock.payment_hash, issued.metadata)
-        note = issued.asked.note if terms is None else terms.route.decode(errors="ignore")
+        if terms is not None:
+            note = terms.route.decode(errors="ignore")
+        else:
+            note = issued.asked.note if self._invoices.is_made_by(issued, client) else ""
         amounts = lock.msat, issued.received_msat
         return ListedMovement(
             lock.payment_hash, issued.paid_at_ms, *amounts, self._name(issued.client), note, issued.preimage
