@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
-from itertools import starmap
 
 from cluster.coordinator.activity import MISSED_HELLO_MS, ActivityHandler
 from cluster.coordinator.catch_up import CatchUpHandler
 from cluster.coordinator.dealers import DealerChooser
+from cluster.coordinator.dismissed import Dismissed
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.freeze_bridge import FreezeBridge
 from cluster.coordinator.gathering import Gathering
@@ -166,6 +166,7 @@ class Coordinator:
         self._catch_up = self._catching_up()
         self._route()
         self._replay()
+        self.dismissed = Dismissed(self.roster_store)
 
     def _replay(self) -> None:
         self.parts.load_needed()
@@ -348,7 +349,9 @@ class Coordinator:
         )
 
     def _other_releases(self) -> tuple[OtherRelease, ...]:
-        return tuple(starmap(OtherRelease, self.members.gate.refused.items()))[:MAX_REFUSED]
+        refused = self.members.gate.refused.items()
+        listed = (OtherRelease(key, release) for key, release in refused if key not in self.dismissed.members)
+        return tuple(listed)[:MAX_REFUSED]
 
     def _unnoted_signers(self) -> tuple[bytes, ...]:
         return tuple(sorted(filter(self.roster.node, self.air_gapped - self.notes.by_node.keys())))
@@ -359,6 +362,10 @@ class Coordinator:
 
     def _receive(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
+        if sender in self.dismissed.members:
+            self._admit(sender, message, signature, turn)
+            self._receive_dismissed(open_message(message, signature, sender), turn)
+            return
         if not self.roster.standing(sender).may_connect:
             raise BadMessage("letter-stranger", "the sender is not in the roster")
         if role == "coordinator":  # they would answer each other's Hello forever
@@ -419,6 +426,13 @@ class Coordinator:
                 self._freeze_bridge.greeted(sender, turn)
             raise
         self._postponed.send(sender, turn)
+
+    def _receive_dismissed(self, message: Message, turn: Turn) -> None:
+        """Serve a removed client or viewer with the links that prove its removal, and take nothing from it."""
+        self._verifier.check(message.header, turn.now.wall_ms)
+        if message.header.kind is Kind.HELLO:
+            self._greet(message.header.sender, turn)
+        self.dismissed.answer(message, turn)
 
     def _receive_leaving(self, message: Message, turn: Turn) -> None:
         """Serve a removed node that a resharing still needs with links, statements and freezes, and nothing else."""

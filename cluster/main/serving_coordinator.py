@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,6 +47,7 @@ from cluster.process.serving import (
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.parts import RESTART_NEEDED
 from cluster.protocol.machine.step import Notice
+from cluster.protocol.members.statements import Member
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Record
 from cluster.protocol.wallets.backup import backup_of
@@ -101,7 +102,8 @@ class _CoordinatorProcess:
         party = self._party
         archive = stack.enter_context(closing(Archive(party.store)))
         coordinator = self._coordinator(archive)
-        endpoint = stack.enter_context(closing(self._endpoint()))
+        dismissed = coordinator.dismissed.members.values()
+        endpoint = stack.enter_context(closing(self._endpoint(dismissed)))
         calls, router = _service_calls(party, coordinator, stack)
         call_service = for_phones(coordinator, router.call)
         services = (
@@ -110,7 +112,7 @@ class _CoordinatorProcess:
             else stack.enter_context(self._beside(self._keys, self._relay.answer_phone, call_service))
         )
         gateway = None if services is None else services.phones
-        links: Links = RelayingLinks(endpoint, coordinator.roster_store, self._relay)
+        links: Links = RelayingLinks(endpoint, coordinator.roster_store, self._relay, dismissed)
         links = links if gateway is None else BothLinks(gateway, links)
         oracles = _standalone_oracles(party, coordinator, stack)
         looks = [] if services is None else [notifying(coordinator, services)]
@@ -145,16 +147,18 @@ class _CoordinatorProcess:
         set_quota(coordinator.signing.jobs, party)
         return coordinator
 
-    def _endpoint(self) -> CoordinatorEndpoint:
+    def _endpoint(self, dismissed: Collection[Member]) -> CoordinatorEndpoint:
         party, roster = self._party, self._party.need_roster()
         entry = roster.coordinator(party.part.identity)
         assert entry is not None  # own_entry() checked this when the roster was loaded
+        peers = (peer for peer in roster.reachable if peer not in roster.coordinators)
         return CoordinatorEndpoint(
             party.config.bind or listening_at(entry.endpoint),
             self._keys.transport().secret,
-            {peer.transport: peer.name for peer in roster.reachable if peer not in roster.coordinators},
+            {peer.transport: peer.name for peer in peers} | {gone.transport: gone.name for gone in dismissed},
             endpoint=entry.endpoint,
-            shared=[client.transport for client in (*roster.clients, *roster.viewers)],
+            shared=[client.transport for client in (*roster.clients, *roster.viewers)]
+            + [gone.transport for gone in dismissed],
         )
 
     def _driver(

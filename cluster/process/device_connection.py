@@ -28,6 +28,7 @@ from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.clock_skew import ClockSkew
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.members import Held
 from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.log import Record
@@ -198,7 +199,7 @@ class _Connection:
 
         Raises:
             PeerError: no coordinator is reachable, or all run another release.
-            AuthenticationError: every coordinator rejects this device.
+            AuthenticationError: every coordinator rejects this device, or it has learned of its removal.
             KeyboardInterrupt: the process received SIGINT or SIGTERM.
         """
         called = self._clock_s()
@@ -222,7 +223,10 @@ class _Connection:
             if not connected and self._clock_s() - called > CONNECT_S:
                 raise _unreachable(self._entries.values())
             is_in_vain = not any_release and waited_s > _UPGRADED_S and self.are_all_refused()
-            return until() or waited_s > timeout_s or is_in_vain
+            if until():
+                return True
+            self._check_member()
+            return waited_s > timeout_s or is_in_vain
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
@@ -269,6 +273,9 @@ class _Connection:
     def are_all_refused(self) -> bool:
         """Return True if every coordinator runs another release."""
         return self._entries.keys() <= self._machine.members.gate.refused.keys()
+
+    def _check_member(self) -> None:
+        """Raise AuthenticationError if a link has removed this device. Only clients and viewers get that link."""
 
     def _release_lock(self, after_s: float = 0) -> None:
         """Let other commands use the data directory after `after_s` seconds. Only clients override this no-op."""
@@ -319,12 +326,16 @@ class ClientConnection(_Connection):
         was_locked = party.left is None
         entries = _coordinators(party, coordinator)
         self.client = Client(book=book, **_enrolled(party, keys, entries))
+        self._name = party.config.name
         self._records = _SharedLog(party)
         super().__init__(self.client, self._records, keys, entries, party.config.socks)
         if steps := sign_earlier_withdrawals(party, self.client, now()):
             self.send(*steps)
         if not was_locked:  # reading the board took the lock, and the command may next prompt
             self._release_lock()
+
+    def _check_member(self) -> None:
+        _check_member(self.client.roster_store, self._name)
 
     def _release_lock(self, after_s: float = 0) -> None:
         self._records.leave(after_s)
@@ -422,12 +433,15 @@ class PersonConnection(_Connection):
 
 def check_member(party: Party) -> None:
     """Raise AuthenticationError if this device knows that it was removed, and none of its wallets still keeps it."""
-    roster_store = party.need_roster_store()
+    _check_member(party.need_roster_store(), party.config.name)
+
+
+def _check_member(roster_store: RosterStore, name: str) -> None:
     if roster_store.me in roster_store.history.removed and not any(
         roster_store.roster.standing(roster_store.me, w).may_act for w in roster_store.charters
     ):
         raise AuthenticationError(
-            f"{party.config.name} has been removed from the cluster; use another device, or have the owners "
+            f"{name} has been removed from the cluster; use another device, or have the owners "
             "add a new one (`assent member add`)",
             code="device-removed",
         )

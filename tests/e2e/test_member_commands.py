@@ -151,7 +151,8 @@ def test_removed_clients_are_not_heard_although_a_node_and_the_coordinator_are_k
     eventually(lambda: cluster.node("home").members().final)
     eventually(lambda: not cluster.service_pid())
     assert "has been removed" in cluster.service_log()
-    assert code(cluster.run("clerk", "status", passphrase=True)) == "unknown-device"
+    assert code(cluster.run("clerk", "status", passphrase=True)) == "device-removed"
+    assert member(cluster, "clerk", "list").need()["removed"]
     cluster.run("till", "status", passphrase=True).need()
     file = str(cluster.root / "members.json")
     member(cluster, COORDINATOR, "export", file).need()

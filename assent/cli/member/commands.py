@@ -83,9 +83,12 @@ def list_members(call: Call, *, no_sync: bool) -> None:
         try:
             shown = _fetched(call, role)
         except (PeerError, AuthenticationError) as error:
-            if not isinstance(error, PeerError) and error.code != "unknown-device":
+            if error.code == "device-removed":
+                shown = known_members(datadir)
+            elif isinstance(error, PeerError) or error.code == "unknown-device":
+                call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
+            else:
                 raise
-            call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
     shown = without_finished_steps(datadir, shown)
     call.output.give(shown, members_text(shown))
     if role == "node" and shown.epoch > 1:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from cluster.features.pairing.protocol.admission.invitation import guest_key
@@ -20,6 +20,7 @@ from cluster.io.transport import Arrived, CoordinatorEndpoint, CoordinatorLinks,
 from cluster.protocol.keys.sealed import NONCE_BYTES
 from cluster.protocol.members.carrying import members_for
 from cluster.protocol.members.roster_store import RosterStore
+from cluster.protocol.members.statements import Member
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.unsigned import (
     UNSIGNED,
@@ -114,15 +115,23 @@ class Relay:
 class RelayingLinks(CoordinatorLinks):
     """A coordinator's connections. Unsigned requests are answered here, and never reach the state machine."""
 
-    def __init__(self, endpoint: CoordinatorEndpoint, roster_store: RosterStore, relay: Relay) -> None:
-        """Serve the stored roster, whose transport keys `endpoint` allows, and the invitations in `relay`."""
+    def __init__(
+        self,
+        endpoint: CoordinatorEndpoint,
+        roster_store: RosterStore,
+        relay: Relay,
+        dismissed: Iterable[Member] = (),
+    ) -> None:
+        """Serve the stored roster and `dismissed`, whose keys `endpoint` allows, and the invitations in `relay`."""
         roster = roster_store.roster
         peers = {
             peer.identity: peer.transport for peer in roster.reachable if peer not in roster.coordinators
         }
-        super().__init__(endpoint, peers)
+        former = {member.identity: member.transport for member in dismissed}
+        super().__init__(endpoint, peers | former)
+        self._dismissed = frozenset(former.values())
         self._roster_store, self._relay = roster_store, relay
-        self._taken = frozenset(peer.transport for peer in roster.reachable)
+        self._taken = frozenset(peer.transport for peer in roster.reachable) | self._dismissed
         self._invited: set[bytes] = set()
         self._answered_at_s: dict[bytes, float] = {}
 
@@ -131,7 +140,8 @@ class RelayingLinks(CoordinatorLinks):
         arrived = []
         for frame in self._endpoint.receive():
             if frame.signature == UNSIGNED:
-                self._answer(frame)
+                if frame.peer not in self._dismissed:
+                    self._answer(frame)
             elif frame.peer in self._identity_of:
                 arrived.append(Arrived(self._identity_of[frame.peer], frame.letter, frame.signature))
         self._admit(self._relay.keys(self._roster_store.may_vote) - self._taken)
