@@ -128,6 +128,10 @@ class Node(Process):
         """
         return self._call_as_owner(requests.UseAddresses(wallet, next_receive, next_change), signer)
 
+    def mark_moved(self, wallet: str, signer: Signer) -> None:
+        """Mark a wallet as moved, for good. Clients and tills hand out no address of it once two nodes have."""
+        self._call_as_owner(requests.MarkMoved(wallet), signer)
+
     def signed(self, wallet: str = "") -> list[replies.SignedHere]:
         """Return the last 100 spends that the node signed, newest first."""
         return self._call(requests.ListSigned(wallet)).signed

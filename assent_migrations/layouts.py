@@ -50,6 +50,7 @@ LAYOUTS: dict[str, Layout] = {
     "FrozenRecord": Layout(2, convert=lambda old: [*old, old[1] == "a rule of the policy froze it"]),
     "InvoicePaidRecord": Layout(4, {521: "reported_ms"}),
     "InvoiceRecord": Layout(7, {101: "token", 103: "description_hash", 201: "route", 281: "lock"}),
+    "KeygenRequest": Layout(1),
     "LaneRecord": Layout(4),
     "Member": Layout(8, {500: "receives_for"}),
     "PaymentBooked": Layout(15, {3: "asked", 215: "lent"}),

@@ -65,6 +65,12 @@ def run_move(
             print_fingerprint(output, successor)
         check_can_pay(datadir, old, new, output.report, is_accepted=accept_policies)
         result = move_coins(client, move, options, accept_policies=accept_policies, leave_rest=leave_rest)
+    if not move.old.is_marked:
+        output.talk(
+            f"Other clients and tills may still hand out addresses of wallet {old.name}. To stop them, run "
+            f"`assent wallet retire --wallet {old.name}` on two of its nodes.",
+            Level.WARNING,
+        )
     _print_result(output, result)
 
 

@@ -29,6 +29,7 @@ _FOR_THE_WRITER = frozenset(
         "keygen",
         "wallet create",
         "wallet move",
+        "wallet reopen",
         "wallet take",
         "token create",
         "invoice create",

@@ -35,5 +35,5 @@ def _row(wallet: WalletShown) -> str:
     shares = f"; share version {wallet.share_epoch}" if wallet.share_epoch > 1 else ""
     if isinstance(wallet, NodeWallet) and wallet.is_resharing:
         shares += "; new shares are unfinished (see `assent member list`)"
-    state = f"{wallet.stage}{leaves}{shares}"
+    state = f"{'moved' if wallet.is_moved else wallet.stage}{leaves}{shares}"
     return f"{wallet.name}: {wallet.t} of {wallet.cosigners}, {scheme}, {wallet.network}, {state}"

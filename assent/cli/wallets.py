@@ -14,6 +14,7 @@ from assent.cli.options import key_index_option, keygen_expires_option, keygen_t
 from assent.cli.wallet_list import wallets
 from assent.cli.wallet_move import move
 from assent.cli.wallet_refresh import refresh
+from assent.cli.wallet_retire import reopen, retire
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
@@ -155,6 +156,8 @@ def create(
 wallet.add_command(wallets, "list")
 wallet.add_command(move)
 wallet.add_command(refresh)
+wallet.add_command(retire)
+wallet.add_command(reopen)
 
 
 @wallet.command()

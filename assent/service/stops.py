@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from contextlib import closing
 from threading import Thread
 
@@ -14,6 +15,7 @@ from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.stops.sending import exchange_stops, unsigned_stops
 from assent.events import Progress
+from cluster.devices.tag_stops import TagStop
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
@@ -23,6 +25,9 @@ __all__ = ["StopKeeper", "start_keeping_stops"]
 
 _LOOK_EVERY_S = 1.0
 _LONGEST_RETRY_S = 600.0
+
+_EXCHANGE_EVERY_S = 300.0
+"""How often an idle client or viewer connects, to learn that a wallet has been moved."""
 
 _KINDS = frozenset({"token-revoked", "payment-stop", "closed", STATEMENT})
 """The kinds of record after which there may be a stop to sign or to apply. A refused request is `closed`."""
@@ -47,7 +52,7 @@ def start_keeping_stops(progress: Progress, datadir: DataDir, keys: ConnectionKe
 
 
 class StopKeeper:
-    """Connects at the start and after each new stop, until every coordinator has had all statements."""
+    """Connects at the start, after each new stop and every few minutes, until all statements are exchanged."""
 
     def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
         self._progress = progress
@@ -56,19 +61,24 @@ class StopKeeper:
         self._stamp: bytes | None = None
         self._height: int | None = None
         self._exchange: Retry | None = Retry(_LONGEST_RETRY_S)
+        self._exchanged_at = time.monotonic()
 
     def step(self) -> None:
         """Look at the new records, if there are any, and connect if that is due."""
+        if self._exchange is None and time.monotonic() - self._exchanged_at >= _EXCHANGE_EVERY_S:
+            self._exchange = Retry(_LONGEST_RETRY_S)
         is_due = self._exchange is not None and self._exchange.is_due
         if not is_due and log_stamp(self._datadir) == self._stamp:
             return
         with opened(self._datadir, "client") as party:
             stamp, height = log_stamp(self._datadir), party.store.height
-            if party.is_viewer or party.roster is None:
-                self._exchange = None
+            if party.roster is None or party.receiver:
+                self._rest()
+            elif party.is_viewer:
+                if is_due:
+                    self._exchange_with(self._session(party), [])
             elif is_due or self._has_news(party):
-                client = ClientSession(self._progress, party, self._keys, wallets_of_client(party))
-                self._sign_and_apply(client, is_due=is_due)
+                self._sign_and_apply(self._session(party), is_due=is_due)
         self._stamp = stamp
         self._height = height
 
@@ -79,7 +89,20 @@ class StopKeeper:
         with closing(AllWallets(client.party, client.book)) as wallets:
             stops = unsigned_stops(client, (ledger for _, ledger in wallets))
         if stops or is_due:
-            retry = Retry(_LONGEST_RETRY_S) if stops or self._exchange is None else self._exchange
-            retry.postpone()
-            self._exchange = None if exchange_stops(client, stops) else retry
+            self._exchange_with(client, stops)
         apply_returned_stops(client)
+
+    def _session(self, party: Party) -> ClientSession:
+        return ClientSession(self._progress, party, self._keys, wallets_of_client(party))
+
+    def _exchange_with(self, client: ClientSession, stops: Sequence[TagStop]) -> None:
+        retry = Retry(_LONGEST_RETRY_S) if stops or self._exchange is None else self._exchange
+        retry.postpone()
+        if exchange_stops(client, stops):
+            self._rest()
+        else:
+            self._exchange = retry
+
+    def _rest(self) -> None:
+        self._exchange = None
+        self._exchanged_at = time.monotonic()

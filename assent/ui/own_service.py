@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
 from assent._calls import UnlockedKeys
-from assent._client.addresses.addresses import NewAddress, findable_address, new_address
+from assent._client.addresses.addresses import NewAddress, check_may_hand_out, findable_address, new_address
 from assent._client.books import holdings
 from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
@@ -101,6 +101,7 @@ class OwnService:
         index = self.new_address(name).index if index is None else index
         with self._as_writer(), kept_client(self.datadir) as party:
             entry = wallet_of(wallets_of_client(party), name)
+            check_may_hand_out(party, entry)
         if index >= KnownWallet.of(entry).used[RECEIVE]:
             raise UsageError("that address has not been handed out", code="invalid-field")
         return findable_address(self.datadir, entry, index), index

@@ -132,7 +132,11 @@ class ClientSeat:
     def _status(self) -> Facts:
         with opened(self.datadir, "client") as party:
             entries = wallets_of_client(party).wallets.values()
-            wallets = [wallet_facts(entry.wallet, entry.stage) for entry in entries if entry.wallet]
+            wallets = [
+                wallet_facts(entry.wallet, entry.stage, is_moved=entry.refuses_deposits)
+                for entry in entries
+                if entry.wallet
+            ]
             name, network = party.config.name, party.config.network
         return {
             "role": "viewer",

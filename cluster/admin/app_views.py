@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 
-from cluster.admin.facts import called, findable_index, no_policy
+from cluster.admin.facts import called, findable_index, no_policy, wallet_moved
 from cluster.admin.pending import InvoiceOrdered, InvoicePaid, PolicyWeighed
 from cluster.admin.policies import texts_in, wallet_named, weighed, weighed_facts, with_wallet_ids
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.payees.shown import Payment, payee_or_script
 from cluster.protocol.records.journal import FinalRecord, SignedRecord
@@ -100,6 +101,8 @@ def receive_address(node: Node, request: GetAddress) -> AddressShown:
 
     proposal = _complete_wallet(node, request.wallet)
     wallet = node.keygen.wallets[proposal.charter.wallet_id]
+    if is_moved(node.board, wallet):
+        raise wallet_moved(wallet.charter.name)
     index = findable_index(wallet, request.index, proposal.declared_used[RECEIVE], code="invalid-field")
     address = wallet.public.address(WalletPath(RECEIVE, index))
     qr_code = segno.make(f"bitcoin:{address}".upper(), error="m", micro=False)

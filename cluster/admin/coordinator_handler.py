@@ -15,6 +15,7 @@ from cluster.admin.verbs import VerbTable, controlled, query, with_sections
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.keygens import Stage
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import with_history
 from cluster.protocol.wallets.backup import backup_of, write_backup
@@ -51,8 +52,10 @@ class CoordinatorHandler(VerbTable):
     def _wallets(self) -> CoordinatorWallets:
         keygen = self._coordinator.keygen
         made = [making for making in keygen.makings.values() if making.stage in {Stage.MADE, Stage.COMPLETE}]
+        staged = ((keygen.wallets[making.charter.wallet_id], making.stage) for making in made)
+        board = self._coordinator.board
         return CoordinatorWallets(
-            [wallet_facts(keygen.wallets[making.charter.wallet_id], making.stage) for making in made]
+            [wallet_facts(wallet, stage, is_moved=is_moved(board, wallet)) for wallet, stage in staged]
         )
 
     def _status(self, now: Now) -> CoordinatorStatus:

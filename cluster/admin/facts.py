@@ -26,6 +26,7 @@ __all__ = [
     "no_policy",
     "no_wallet",
     "several_wallets",
+    "wallet_moved",
 ]
 
 
@@ -55,6 +56,13 @@ def all_called[C: Chartered](name: str, wallets: Iterable[C]) -> list[C]:
     if matches := covered(name, wallets, lambda wallet: (wallet.charter.name, wallet.charter.spec)):
         return matches
     raise no_wallet(name)
+
+
+def wallet_moved(name: str, advice: str = "receive into the wallet that replaces it") -> UsageError:
+    """Return the error for a request for an address of a wallet that has been moved."""
+    return UsageError(
+        f"wallet {name} has been moved, and hands out no address; {advice}", code="wallet-moved"
+    )
 
 
 def address_window(wallet: Wallet) -> AddressWindow:

@@ -24,6 +24,7 @@ from cluster.admin.status_replies import (
 from cluster.admin.verbs import controlled
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import StateError
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.parts import RESTART_NEEDED
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import with_history
@@ -63,8 +64,9 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
     wallet_id, policy_ms, name_of = plan.charter.wallet_id, judge.budget_time(now), node.roster.name_of
     issued, drilled_ms = node.freezes.issued_for(wallet_id), node.drills.passed_ms.get(wallet_id)
     holds = [(hold.issuer, hold.left_ms(policy_ms)) for hold in judge.holds.of(wallet_id)]
+    wallet = node.keygen.wallets[wallet_id]
     return NodeWallet(
-        **asdict(wallet_facts(node.keygen.wallets[wallet_id], plan.stage)),
+        **asdict(wallet_facts(wallet, plan.stage, is_moved=is_moved(node.board, wallet))),
         declared_used=plan.declared_used,
         rescue=_rescue_addresses(judge, wallet_id),
         frozen=judge.frozen(wallet_id),

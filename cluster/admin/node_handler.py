@@ -51,6 +51,7 @@ from cluster.signer.node.owner_commands import (
     PolicyProposed,
     QuarantineEnded,
     Thaw,
+    WalletMoved,
 )
 from policy.budget.clock import SLACK_MS
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -107,6 +108,7 @@ class NodeHandler(VerbTable):
             Verb(requests.SetShadow, Proof.OWNER, self._set_shadow),
             Verb(requests.EndQuarantine, Proof.OWNER, self._end_quarantine),
             Verb(requests.UseAddresses, Proof.OWNER, self._use_addresses),
+            Verb(requests.MarkMoved, Proof.OWNER, self._mark_moved),
             Verb(requests.StartWalletCall, Proof.RELAYED, self._wallet_call),
             Verb(requests.GetWalletCall, Proof.NONE, self._wallet_call),
             Verb(member_requests.ListMembers, Proof.NONE, self._members),
@@ -258,6 +260,10 @@ class NodeHandler(VerbTable):
         wallet_id = called(request.wallet, self._view.keyed_plans()).charter.wallet_id
         step = self._run(AddressesUsed(wallet_id, request.next_receive, request.next_change), now, entropy)
         return address_window(self._node.keygen.wallets[wallet_id]), step
+
+    def _mark_moved(self, request: requests.MarkMoved, now: Now, entropy: bytes) -> Result:
+        charter = called(request.wallet, self._view.keyed_plans()).charter
+        return replies.MarkedMoved(charter.name), self._run(WalletMoved(charter.wallet_id), now, entropy)
 
     def _run(self, command: OwnerCommand, now: Now, entropy: bytes) -> Step:
         try:

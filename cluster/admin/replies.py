@@ -33,6 +33,12 @@ class Copied(Struct, frozen=True):
     stage: str
 
 
+class MarkedMoved(Struct, frozen=True):
+    """The name of the wallet that the node has marked as moved."""
+
+    wallet: str
+
+
 class AddressWindow(Struct, frozen=True):
     """A wallet's next unused address indexes. `looked_for` is where receive and change scanning stops (gap limit)."""
 

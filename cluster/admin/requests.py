@@ -149,6 +149,13 @@ class UseAddresses(Request[replies.AddressWindow], frozen=True, tag="use-address
     next_change: Index
 
 
+class MarkMoved(Request[replies.MarkedMoved], frozen=True, tag="mark-moved"):
+    """Mark a wallet as moved, for good."""
+
+    needs_proof = True
+    wallet: Text
+
+
 class ListSigned(Request[replies.SignedSpends], frozen=True, tag="signed"):
     """List the latest spends that the node signed."""
 

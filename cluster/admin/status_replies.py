@@ -32,6 +32,7 @@ class WalletShown(Struct, frozen=True):
     next_receive: int
     next_change: int
     share_epoch: int = 1
+    is_moved: bool = False
 
 
 class Hold(Struct, frozen=True):

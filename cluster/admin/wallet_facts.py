@@ -7,7 +7,7 @@ from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.wallet import Wallet
 
 
-def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:
+def wallet_facts(wallet: Wallet, stage: str, *, is_moved: bool = False) -> WalletShown:
     """Return a wallet's public data. The descriptor is withheld until every owner has confirmed a backup copy."""
     charter = wallet.charter
     complete = stage == Stage.COMPLETE
@@ -28,4 +28,5 @@ def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:
         next_receive=wallet.next_receive,
         next_change=wallet.next_change,
         share_epoch=1 if wallet.holders is None else wallet.holders.number,
+        is_moved=is_moved,
     )

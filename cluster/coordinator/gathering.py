@@ -68,5 +68,7 @@ class Gathering:
 
     def _connected(self, now_ms: int) -> Iterator[bytes]:
         for peer in self._sync.peers:
+            if self._roster.role_of(peer) == "viewer":  # it signs no stop, and must not keep the nodes behind
+                continue
             if self._presence.serves(peer, now_ms) and self._presence.silent_ms(peer, now_ms) < CONNECTED_MS:
                 yield peer

@@ -28,6 +28,7 @@ from cluster.devices.giving_up import receive_state, settle_drill
 from cluster.devices.inquiries import InquiringDevice
 from cluster.devices.tag_stops import TagStop, sign_stops
 from cluster.devices.withdrawals import Withdrawals, sign_withdrawals
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
@@ -72,6 +73,7 @@ from cluster.protocol.records.journal import (
     WalletRecord,
 )
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.moves import Retirement, RetirementRecord
 from cluster.protocol.records.own import WithdrawalsSigned
 from cluster.protocol.requests.drills import DRILL_LIFE_MS, drill_id
 from cluster.protocol.requests.subject import Subject, read_once
@@ -156,7 +158,13 @@ class Client(InquiringDevice):
         return subject.request_id, self._said(turn)
 
     def propose(
-        self, charter: Charter, now: Now, entropy: bytes, *, life_ms: int = REQUEST_LIFE_MS
+        self,
+        charter: Charter,
+        now: Now,
+        entropy: bytes,
+        *,
+        life_ms: int = REQUEST_LIFE_MS,
+        succeeds: bytes | None = None,
     ) -> tuple[bytes, Step]:
         """Ask the nodes to create a wallet. Return the charter's digest and the `Step` (I/O for the caller to do)."""
         turn = self._turn(now, entropy)
@@ -165,7 +173,7 @@ class Client(InquiringDevice):
         outgoing = turn.send(
             Kind.KEYGEN_REQUEST,
             self.coordinator,
-            KeygenRequest(encoded),
+            KeygenRequest(encoded, succeeds),
             wallet_id=charter.wallet_id,
             request_id=subject,
             life_ms=life_ms,
@@ -295,6 +303,13 @@ class Client(InquiringDevice):
         """Begin the pause before a resend, unless the request is withheld. That one is due at the greeting."""
         if self._may_request:
             backoff.sent(now.monotonic_ms, size)
+
+    def _end(self, turn: Turn) -> Step:
+        """Also record the wallets that the nodes have marked as moved, since those nodes may later be replaced."""
+        for entry in self.book.proposed.values():
+            if entry.wallet is not None and not entry.is_marked and is_moved(self.board, entry.wallet):
+                turn.store(RetirementRecord(turn.now.wall_ms, Retirement.BY_NODES), entry.charter.wallet_id)
+        return super()._end(turn)
 
     def _follow_shares(self) -> None:
         self.book.follow(self.roster)

@@ -25,7 +25,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import LaneRecord
-from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.moves import MoveRecord, Retirement, RetirementRecord
 from cluster.protocol.records.own import (
     BehindSign,
     ClientBehind,
@@ -83,6 +83,9 @@ class Proposed:
     is_lane_unannounced: bool = False
     successors: tuple[bytes, ...] = ()
     is_moved: bool = False
+    is_marked: bool = False
+    """True once this client has seen that the nodes have marked the wallet as moved."""
+    owners_choice: Retirement | None = None
     declared_used: tuple[int, int] = (0, 0)
     """The indexes below which the owner has declared addresses as used. No peer can move these."""
 
@@ -96,7 +99,14 @@ class Proposed:
         """True if the wallet existed before this client's record log knew of it."""
         return self.request == NO_REQUEST
 
-    def apply(self, entry: AddressRecord | LaneRecord | MoveRecord | DrillPassed) -> None:
+    @property
+    def refuses_deposits(self) -> bool:
+        """True if no address may be handed out, because the wallet has been moved here or elsewhere."""
+        if self.owners_choice is not None:
+            return self.owners_choice is Retirement.BY_OWNER
+        return self.is_moved or self.is_marked
+
+    def apply(self, entry: AddressRecord | LaneRecord | MoveRecord | RetirementRecord | DrillPassed) -> None:
         """Update what this client has done with the wallet."""
         match entry:
             case AddressRecord(index=index):
@@ -107,6 +117,15 @@ class Proposed:
             case MoveRecord(successor=successor, is_finished=is_finished):
                 self.successors += (successor,)
                 self.is_moved |= is_finished
+                if is_finished:
+                    self.owners_choice = None
+            case RetirementRecord(retirement=Retirement.BY_NODES):
+                # Several processes may store this, and a late one must not undo what the owner has overridden.
+                if not self.is_marked and self.owners_choice is Retirement.OVERRIDDEN:
+                    self.owners_choice = None
+                self.is_marked = True
+            case RetirementRecord(retirement=choice):
+                self.owners_choice = choice
             case DrillPassed(at_ms=at_ms):
                 self.drilled_ms = at_ms
 
@@ -235,7 +254,7 @@ class ClientWallets:
                 proposed = self.of_wallet(wallet_id)
                 assert proposed.wallet is not None  # an earlier record stored the wallet
                 proposed.wallet, proposed.acks = proposed.wallet.with_acks(), acks
-            case AddressRecord() | LaneRecord() | MoveRecord() | DrillPassed():
+            case AddressRecord() | LaneRecord() | MoveRecord() | RetirementRecord() | DrillPassed():
                 self.of_wallet(wallet_id).apply(entry)
             case HostNamed(since_ms=since_ms, host=host):
                 self.hosts[wallet_id] = max((since_ms, host), self.hosts.get(wallet_id, (0, b"")))

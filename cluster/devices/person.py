@@ -23,6 +23,7 @@ from cluster.devices.person_requests import RequestView
 from cluster.devices.policy_search import PolicySearch
 from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.board.rejections import sign_rejection, sign_release
 from cluster.protocol.board.statements import Kept
@@ -188,7 +189,7 @@ class Person(Device):
     @property
     def known_wallets(self) -> KnownWallets:
         """What this device knows about the wallets that policies and proposals name."""
-        return KnownWallets(self.wallets, self.roster)
+        return KnownWallets(self.wallets, self.roster, is_moved=lambda wallet: is_moved(self.board, wallet))
 
     def _wallet_name(self, wallet_id: bytes) -> str:
         return self.known_wallets.name_of(wallet_id)

@@ -20,7 +20,7 @@ from assent._client.keeping import keep, kept_client
 from assent._client.payment_state.address_keys import count_of_token, index_of_key
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
 from assent.events import Progress
-from cluster.admin.facts import address_window, findable_index
+from cluster.admin.facts import address_window, findable_index, wallet_moved
 from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, Refused, UsageError
@@ -163,13 +163,13 @@ def address_for_key(
     Raises:
         Refused: programs must wait for the owner, or the token has too many unpaid addresses.
         ChainError: the wallet was recovered or imported and never synced, so any address may have been paid.
-        UsageError: the key or the label is invalid, or a new address would be a moved wallet's or beyond the gap limit.
+        UsageError: the key or the label is invalid, the wallet has been moved, or the gap limit is reached.
         AuthenticationError: this device has been removed.
         StateError: an owner has not confirmed a backup of the wallet yet.
     """
     _check_key_and_label(key, label)
-    _check_not_removed(party)
     with wallet.ledger.locked():
+        check_may_hand_out(party, wallet.ledger.client_wallets().of_wallet(wallet.ledger.wallet_id))
         known = _known_address(party, wallet, key)
         if known is None and not for_move:
             check_not_held(wallet.ledger.client_wallets(), wallet.ledger.wallet_id)
@@ -207,7 +207,7 @@ def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
     """Return the last address that the client handed out, with its index, or None if there is none."""
     with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
-        _check_not_removed(party)
+        check_may_hand_out(party, entry)
     index = entry.next_address - 1
     return (findable_address(datadir, entry, index), index) if index >= 0 else None
 
@@ -222,9 +222,7 @@ def address_at(datadir: DataDir, name: str, index: int) -> str:
     """Return the receiving address at `index` of a client's wallet. New addresses will be above it."""
     with kept_client(datadir) as party:
         entry = wallet_of(wallets_of_client(party), name)
-        _check_not_removed(party)
-        if index >= entry.next_address:
-            check_may_hand_out(party, entry)
+        check_may_hand_out(party, entry)
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
             return _record(party, entry, book, index)
 
@@ -232,6 +230,8 @@ def address_at(datadir: DataDir, name: str, index: int) -> str:
 def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str, int]:
     """Return a receiving address and its index from a running node or coordinator (default: the first unused)."""
     summary, _, wallet = running_wallet(datadir, name)
+    if summary.is_moved:
+        raise wallet_moved(summary.name)
     start = gap_starts(datadir, wallet, declared_at(summary))[RECEIVE]
     index = findable_index(wallet.with_used(summary.next_receive, 0), index, start)
     return wallet.public.address(WalletPath(RECEIVE, index)), index
@@ -273,21 +273,20 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
     return address_window(wallet)
 
 
-def _check_not_removed(party: Party) -> None:
-    if party.roster_store is not None:
-        check_member(party)
-
-
 def check_may_hand_out(party: Party, entry: Proposed) -> None:
     """Raise ClusterError if this device was removed or the wallet has been moved."""
-    _check_not_removed(party)
-    if entry.is_moved:
-        successor = wallets_of_client(party).by_id.get(entry.successors[-1])
-        instead = "its successor" if successor is None else f"wallet {successor.charter.name}"
-        raise UsageError(
-            f"wallet {entry.charter.name} has been moved, and hands out no new address; use {instead}",
-            code="wallet-moved",
+    if party.roster_store is not None:
+        check_member(party)
+    if entry.refuses_deposits:
+        # Only this client's own move names the successor. One that a peer names could be a thief's.
+        successor = wallets_of_client(party).by_id.get(entry.successors[-1]) if entry.is_moved else None
+        advice = "ask its owners for the new wallet, and fetch that with `assent wallet take`"
+        if successor is not None:
+            advice = f"use wallet {successor.charter.name}"
+        override = (
+            f"if no share was stolen, `assent wallet reopen --wallet {entry.charter.name}` overrides this"
         )
+        raise wallet_moved(entry.charter.name, f"{advice}; {override}")
 
 
 def _may_skip_sync(party: Party, entry: Proposed, book: WalletDb) -> bool:
@@ -316,7 +315,6 @@ def _hand_out_for_key(
 ) -> NewAddress:
     wallets, book = wallets_of_client(party), wallet.book
     entry = wallets.of_wallet(wallet.ledger.wallet_id)
-    check_may_hand_out(party, entry)
     never_synced = wallet.ledger.synced_s is None
     if never_synced and entry.is_imported:
         raise ChainError(

@@ -31,7 +31,7 @@ def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
     with opened(datadir, role) as party:
         if role != "person":
             return [
-                replace(wallet_facts(entry.wallet, entry.stage), name=name)
+                replace(wallet_facts(entry.wallet, entry.stage, is_moved=entry.refuses_deposits), name=name)
                 for name, entry in wallets_of_client(party).wallets.items()
                 if entry.wallet
             ]

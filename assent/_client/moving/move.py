@@ -79,7 +79,13 @@ def make_successor(client: ClientSession, move: Move, timeout_s: int, life_s: in
     if not move.is_recorded:
         _record(client, move, is_finished=False)
     return successor.existing or make_wallet(
-        client, successor.charter, successor.earlier, timeout_s, life_s, manual=True
+        client,
+        successor.charter,
+        successor.earlier,
+        timeout_s,
+        life_s,
+        manual=True,
+        succeeds=move.old.charter.wallet_id,
     )
 
 

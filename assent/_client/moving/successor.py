@@ -62,7 +62,9 @@ def plan_move(roster_store: RosterStore, book: ClientWallets, name: str, wishes:
         if not obstacle:
             return Move(old, Proposal(earlier.charter, earlier), is_recorded=True)
         if not wishes.start_over:
-            advice = "" if unsafe or earlier.is_moved else "; leave out the options to continue with it"
+            advice = (
+                "" if unsafe or earlier.refuses_deposits else "; leave out the options to continue with it"
+            )
             raise ConfigError(
                 f"the successor of wallet {old.charter.name} is {earlier.charter.name}, which {obstacle}{advice}",
                 code="move-differs",
@@ -149,7 +151,7 @@ def _obstacle(roster: Roster, book: ClientWallets, successor: Proposed, wishes: 
         return f"is held by {min(held)}"
     if missing := [name for name in wishes.include if name not in names]:
         return f"is not held by {missing[0]}"
-    if successor.is_moved:
+    if successor.refuses_deposits:
         return "has itself been moved"
     if wishes.name not in ("", charter.name) or (wishes.to and book.wallets.get(wishes.to) is not successor):
         return f"is not {wishes.name or wishes.to}"

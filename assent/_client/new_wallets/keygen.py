@@ -244,6 +244,7 @@ def make_wallet(
     life_s: int,
     *,
     manual: bool = False,
+    succeeds: bytes | None = None,
 ) -> Wallet:
     """Ask the nodes to create the wallet described by `charter`, wait for key generation, and store the wallet.
 
@@ -253,6 +254,7 @@ def make_wallet(
         life_s: how long the nodes' owners have to approve a new proposal.
         manual: name the commands that each owner must run in the progress events. Set this unless `assent
             start` and `assent join` are approving and backing up the wallet for the owners.
+        succeeds: the id of the wallet that the nodes mark as moved once this one is made.
 
     Raises:
         Waiting: the wallet is not complete yet. Call again to resume.
@@ -265,7 +267,7 @@ def make_wallet(
         if earlier is not None:
             _resume(client, connection, earlier)
         else:
-            _propose(client, connection, charter, life_s)
+            _propose(client, connection, charter, life_s, succeeds)
         view = connection.client.keygen[charter_id]
 
         def has_ended() -> bool:
@@ -292,9 +294,13 @@ def make_wallet(
     raise _failure(view, roster)
 
 
-def _propose(client: ClientSession, connection: ClientConnection, charter: Charter, life_s: int) -> None:
+def _propose(
+    client: ClientSession, connection: ClientConnection, charter: Charter, life_s: int, succeeds: bytes | None
+) -> None:
     """Send a proposal once the state store has it. The nodes would decline a new writer's second one of that name."""
-    _, step = connection.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)
+    _, step = connection.client.propose(
+        charter, now(), os.urandom(32), life_ms=life_s * 1000, succeeds=succeeds
+    )
     connection.send(structs.replace(step, send=()))
     keep(client.party)
     connection.send(structs.replace(step, store=()))

@@ -11,7 +11,7 @@ from typing import ClassVar
 from assent._client.backups.backups import read_backup_file
 from assent._client.backups.sheet import write_sheet
 from assent.events import Event, Level, Progress, ignore
-from cluster.admin.facts import called, findable_index
+from cluster.admin.facts import called, findable_index, wallet_moved
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import Refused, StateError, one_line
 from cluster.features.airgap.device.round_trip import RunContext
@@ -20,6 +20,7 @@ from cluster.io.storage.files import write_private
 from cluster.main.offline_node import premises
 from cluster.process.backup_files import refresh_backups
 from cluster.process.party import Party, opened
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.wallet import Wallet
@@ -83,6 +84,8 @@ class AirGappedSigner:
     def receiving_address(self, wallet_name: str, index: int | None) -> WalletAddress:
         """Return the receiving address at `index`, or the first unused address if `index` is None."""
         wallet = self._complete_wallet(wallet_name)
+        if is_moved(self.premises.node.board, wallet):
+            raise wallet_moved(wallet.charter.name)
         index = findable_index(wallet, index, self._plan_called(wallet_name).declared_used[RECEIVE])
         return _address_at(wallet, WalletPath(RECEIVE, index))
 

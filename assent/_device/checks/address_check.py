@@ -35,7 +35,7 @@ Unlock = Callable[[DataDir], Seed]
 
 @dataclass(frozen=True, slots=True)
 class OwnAddress:
-    """An address that this device has derived from a wallet. Only a client sets `is_moved`."""
+    """An address that this device has derived from a wallet. A stopped node never sets `is_moved`."""
 
     wallet: str
     address: str
@@ -123,7 +123,9 @@ def _at_client(datadir: DataDir, name: str) -> list[_Searched]:
     ]
     entries = [wallet_of(book, name)] if name or not complete else complete
     return [
-        _Searched.of(datadir, require_complete(entry.wallet), entry.declared_used, is_moved=entry.is_moved)
+        _Searched.of(
+            datadir, require_complete(entry.wallet), entry.declared_used, is_moved=entry.refuses_deposits
+        )
         for entry in entries
     ]
 
@@ -131,7 +133,10 @@ def _at_client(datadir: DataDir, name: str) -> list[_Searched]:
 def _at_process(datadir: DataDir, name: str) -> list[_Searched]:
     complete = [summary.name for summary in process_of(datadir).wallets() if summary.stage == Stage.COMPLETE]
     running = (running_wallet(datadir, each) for each in ([name] if name or not complete else complete))
-    return [_Searched.of(datadir, wallet, declared_at(summary)) for summary, _, wallet in running]
+    return [
+        _Searched.of(datadir, wallet, declared_at(summary), is_moved=summary.is_moved)
+        for summary, _, wallet in running
+    ]
 
 
 def _at_stopped_node(datadir: DataDir, name: str, unlock: Unlock) -> list[_Searched]:

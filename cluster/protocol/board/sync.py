@@ -29,7 +29,7 @@ _GENERATIONS = 2**31
 _MAX_RUNS = 8
 """How many processes of one client or approver take part at once."""
 
-_DEVICES = frozenset({"client", "person"})
+_DEVICES = frozenset({"client", "person", "viewer"})
 _PARTICIPANTS = KINDS[Kind.BOARD].senders
 
 

@@ -64,6 +64,7 @@ NOBODY = frozenset[str]()
 NODES = frozenset({"node"})
 CLIENTS = frozenset({"client"})
 PEOPLE = frozenset({"person"})
+VIEWERS = frozenset({"viewer"})
 
 RULES: dict[StatementKind, Rule] = {
     StatementKind.NOTE: Rule(Sort.FACT, SignedNote, NODES, NODES, MAX_NOTE_BYTES + 512, quota=1),
@@ -104,6 +105,7 @@ RULES: dict[StatementKind, Rule] = {
     # Owners' decisions.
     StatementKind.HOLD: Rule(Sort.STOP, HoldBody, NODES, NODES | PEOPLE, 8 * 1024),
     StatementKind.RELEASE: Rule(Sort.PERMIT, NoBody, NODES | PEOPLE, NODES | PEOPLE, 8 * 1024),
+    StatementKind.MOVED: Rule(Sort.STOP, NoBody, NODES, NODES | PEOPLE | CLIENTS | VIEWERS, 512, quota=256),
     # Tags.
     StatementKind.REVOCATION: Rule(Sort.STOP, NoBody, CLIENTS, NODES, 512),
     StatementKind.TAG_WITHDRAWAL: Rule(

@@ -52,6 +52,7 @@ class StatementKind(StrEnum):
 
     HOLD = "hold"
     RELEASE = "release"
+    MOVED = "moved"
 
     REVOCATION = "revocation"
     TAG_WITHDRAWAL = "tag-withdrawal"

@@ -10,9 +10,10 @@ from cluster.protocol.messages.types import MAX_NODES, Ack, Bytes32, Code, Count
 
 
 class KeygenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's proposal for a new wallet, as the exact bytes of its charter."""
+    """A client's proposal for a new wallet, as the exact bytes of its charter, and the id of any that it succeeds."""
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
+    succeeds: Bytes32 | None = None
 
 
 class KeygenPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -359,7 +359,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HELLO: _rule(Hello, 16 * 1024, _EVERYBODY, "nothing", "is processed again"),
     Kind.MEMBERS: _rule(Members, _LARGE, _EVERYBODY, "every item", "is ignored"),
     Kind.BOARD: _rule(
-        BoardMessage, _LARGE, "node coordinator client person", "the statements", "another answer"
+        BoardMessage, _LARGE, "node coordinator client person viewer", "the statements", "another answer"
     ),
     Kind.REQUEST: _rule(Request, 604 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),

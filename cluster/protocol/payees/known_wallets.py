@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass
 
 from cluster.protocol.payees.our_wallets import our_wallets
@@ -20,13 +20,14 @@ class KnownWallets:
     wallets: Mapping[bytes, Wallet]
     roster: Roster | None
     suspended: Container[bytes] = ()
+    is_moved: Callable[[Wallet], bool] = lambda wallet: False
 
     def name_of(self, wallet_id: bytes) -> str:
-        """Return a wallet's name if it is one of `our_wallets`, and otherwise ""."""
+        """Return a wallet's name if it is one of `our_wallets` and has not been moved, and otherwise ""."""
         wallet = self.wallets.get(wallet_id)
         if wallet is None or self.roster is None or not our_wallets([wallet], self.roster, self.suspended):
             return ""
-        return wallet.charter.name
+        return "" if self.is_moved(wallet) else wallet.charter.name
 
     def has(self, wallet_id: bytes, script: bytes) -> bool | None:
         """Return whether a wallet has a script. None if the wallet is unknown, or has it but is not ours."""
@@ -49,8 +50,8 @@ class KnownWallets:
             raise ValueError(f"{typed}: this device has no such wallet; `assent wallet list` names them")
         if not ours:
             raise ValueError(
-                f"{typed.word} is unfinished, was not acknowledged by most nodes, or suspended or removed nodes "
-                "can spend it; name another wallet"
+                f"{typed.word} is unfinished, was moved, was not acknowledged by most nodes, or suspended or "
+                "removed nodes can spend it; name another wallet"
             )
         if len(ours) > 1:
             raise ValueError(f"several wallets are called {typed.name}; write {' or '.join(map(str, ours))}")

@@ -16,7 +16,7 @@ from cluster.protocol.records.channel_accounts import (
 )
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.loop_outs import LoopOutRecord
-from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.moves import MoveRecord, RetirementRecord
 from cluster.protocol.records.own import OWN_KINDS
 from cluster.protocol.records.payment_terms import Origin as Origin  # noqa: PLC0414
 from cluster.protocol.records.payment_terms import PaymentKind as PaymentKind  # noqa: PLC0414
@@ -382,6 +382,7 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "payment-settled": SettledRecord,
     "address-key": AddressKeyRecord,
     "wallet-move": MoveRecord,
+    "wallet-retirement": RetirementRecord,
     "webhooks": WebhooksRecord,
     **FACT_KINDS,
     **CHANNEL_KINDS,

@@ -69,6 +69,7 @@ from cluster.signer.node.signing.signing import SigningHandler
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallets.drills import DrillHandler
 from cluster.signer.node.wallets.keygen import KeygenHandler
+from cluster.signer.node.wallets.move_marks import MoveMarks
 from cluster.signer.peers.catch_up import CatchUp
 from cluster.signer.peers.clocks import ClockHandler
 from cluster.signer.peers.heads import HeadHandler
@@ -173,6 +174,7 @@ class Handlers:
         self.holds = self.parts.add(
             HoldKeeper(self.board, judge, self.members, self.signing.verdicts.judge_all)
         )
+        self.moves = self.parts.add(MoveMarks(self.board, self.keygen, self.signing.verdicts.judge_all))
         self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.board))
         self.rejections = self.parts.add(RejectionHandler(roster, self.board, self.signing))
         self.complaints = Complaints(roster)

@@ -45,6 +45,7 @@ from cluster.signer.node.owner_commands import (
     PolicyProposed,
     QuarantineEnded,
     Thaw,
+    WalletMoved,
 )
 from cluster.signer.node.policies.granting import apply_grant_command
 from cluster.signer.node.requests.ticket import Ticket
@@ -124,6 +125,8 @@ class Node(Handlers):
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, MembersImported):
                 accept(self.members.roster_store, answer.offer, now.wall_ms, turn.store)
+            elif isinstance(answer, WalletMoved):
+                self.moves.mark(answer.wallet_id, turn)
             elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
             else:

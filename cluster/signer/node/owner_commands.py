@@ -130,6 +130,13 @@ class AddressesUsed:
 
 
 @dataclass(frozen=True, slots=True)
+class WalletMoved:
+    """A command to mark a wallet as moved, for good."""
+
+    wallet_id: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class QuarantineEnded:
     """A command to sign again after this node stopped because its records may have been restored from a backup.
 
@@ -188,6 +195,7 @@ OwnerCommand = (
     | GrantGiven
     | GrantEnded
     | AddressesUsed
+    | WalletMoved
     | SetShadow
     | MemberCommand
     | MembersImported

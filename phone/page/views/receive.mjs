@@ -31,7 +31,14 @@ export async function receive(app, { wallet, taken, link }, isOld) {
     if (isOld()) return undefined;
     history.replaceState({ name: "receive", args: { wallet, taken } }, ""); // going back here takes no other
   }
-  const found = await app.ask({ do: "receive", wallet, index: taken.index }), text = link?.uri ?? found.address;
+  let found;
+  try {
+    found = await app.ask({ do: "receive", wallet, index: taken.index });
+  } catch (error) {
+    if (error.code !== "wallet-moved") throw error;
+    return unreachable(app, wallet, error); // this device's own node knows it, whatever the first device says
+  }
+  const text = link?.uri ?? found.address;
   const copied = el("p", { class: "foot", role: "status" });
   const copy = async () => {
     await toClipboard(text);

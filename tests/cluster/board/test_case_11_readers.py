@@ -45,17 +45,19 @@ def test_a_client_reads_nothing_of_another_client(world):
     assert not world.client.board.of_kind(StatementKind.RECEIPT)
 
 
-def test_a_viewer_is_sent_nothing_and_may_send_nothing(world):
-    assert KINDS[Kind.BOARD].senders.isdisjoint({"viewer", "receiver"})
-    assert all(rule.readers.isdisjoint({"viewer", "receiver"}) for rule in RULES.values())
+def test_a_viewer_is_sent_only_the_marks_of_moved_wallets_and_signs_nothing(world):
+    assert "receiver" not in KINDS[Kind.BOARD].senders
+    assert all(rule.authors.isdisjoint({"viewer", "receiver"}) for rule in RULES.values())
     change = world.propose_members("node0", world.edits(world.newcomer("vera", "viewer")))
     world.vote(change, "node1", "node2")
     world.wait(15 * 86_400_000)
     world.carry("node0", "vera")
     assert world.coordinator.roster.role_of(world.key("vera")) == "viewer"
-    sign(world, "node0", StatementKind.REFUSAL)
-    assert not [it for it in board_messages(world, 70_000) if "vera" in (it.sender, it.addressee)]
-    assert Kind.HELLO in {header_of(out.letter).kind for out in world.seats["vera"].said}
+    statements = sign_one_of_each(world)
+    assert [kept.kind for kept in statements if "vera" in holders(world, kept)] == [StatementKind.MOVED]
+    letters = [out.letter for out in world.seats["coord"].said if out.addressee == world.key("vera")]
+    sent = [kept.kind for kept in statements if any(kept.signed.data in letter for letter in letters)]
+    assert sent == [StatementKind.MOVED]
 
 
 def test_idle_links_send_nothing_also_to_a_machine_that_is_gone(world):

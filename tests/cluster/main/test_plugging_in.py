@@ -172,7 +172,7 @@ def test_these_verbs_need_a_proof_and_are_refused_without_one():
     owner = (
         "acknowledge-epoch "
         "approve-channels approve-host confirm-clock confirm-date end-quarantine force-close give-grant "
-        "propose-amounts propose-members propose-nodes propose-payee remove-payee "
+        "mark-moved propose-amounts propose-members propose-nodes propose-payee remove-payee "
         "set-policy set-shadow suspend-member thaw use-addresses"
     )
     assert proofs == {

@@ -49,7 +49,7 @@ class OwnWallets:
         )
         if target is not None and (earlier := self._earlier(target, name, sats)):
             return earlier
-        if target is None or not target.may_receive or entry.is_moved:
+        if target is None or not target.may_receive or entry.refuses_deposits:
             raise UsageError(
                 f"wallet {name} is unfinished, was moved, or is not held by enough trusted nodes; pay another wallet",
                 code="invalid-payee",

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
@@ -46,7 +48,9 @@ class PolicyHandler:
         self._roster = roster
         self._judge = judge
         self._wallets = wallets
-        judge.profiles.wallets = KnownWallets(wallets, roster, judge.suspensions.keys)
+        judge.profiles.wallets = KnownWallets(
+            wallets, roster, judge.suspensions.keys, partial(is_moved, board)
+        )
         self.own = Changes(roster, board, judge, catch_up)
         self.heard = PeerChanges(roster, board, judge, wallets)
         self.payee_gate: PayeeGate | None = None

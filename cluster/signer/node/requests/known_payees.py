@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
+from itertools import filterfalse
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.payee_names import added_payees
@@ -53,9 +54,10 @@ class KnownPayees:
         """Return what this node knows before a request. Nothing in the request adds to it."""
         removed = _Removed(self._judge, subject)
         history = self._paid.history(subject, removed)
+        in_use = filterfalse(self._judge.profiles.wallets.is_moved, self._wallets.values())
         return Knowledge(
             network=subject.spend.network,
-            wallets=our_wallets(self._wallets.values(), self._roster, self._judge.suspensions.keys),
+            wallets=our_wallets(in_use, self._roster, self._judge.suspensions.keys),
             removed=removed,
             listed=self.listed(subject.wallet),
             contacts=NOBODY,

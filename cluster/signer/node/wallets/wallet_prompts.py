@@ -27,10 +27,11 @@ def prompt_for(
     """
     charter = plan.charter
     thresholds = {wallet_id: wallet.charter.t for wallet_id, wallet in wallets.items()}
+    move = _move_lines(plan, wallets)
     lines = (
         _backup_lines(charter)
         if plan.stage is Stage.MADE
-        else _approval_lines(charter, roster, thresholds, position, policy)
+        else _approval_lines(charter, roster, thresholds, position, (*policy, *move))
     )
     suspensions = tuple(
         f"WARNING: {roster.name_of(member.identity)} is suspended here, and would hold a key; if it was stolen, reject"
@@ -39,9 +40,20 @@ def prompt_for(
         if member.identity in suspended
     )
     leaves = leaf_lines(charter, participant_names(charter, roster), position, thresholds)
-    warnings = (*(line for line, is_warning in leaves if is_warning), *suspensions)
+    warnings = (*(line for line, is_warning in leaves if is_warning), *suspensions, *move)
     return ApprovalPrompt(
         plan.digest, charter.name, (*lines, *suspensions), plan.expires_at_ms, warnings=warnings
+    )
+
+
+def _move_lines(plan: WalletProposal, wallets: Mapping[bytes, Wallet]) -> tuple[str, ...]:
+    if plan.succeeds is None or plan.stage is Stage.MADE:
+        return ()
+    old = wallets.get(plan.succeeds)
+    name = f"{plan.succeeds.hex()[:16]}, which this node does not hold" if old is None else old.charter.name
+    return (
+        f"it REPLACES wallet {name}: once it is made, clients and tills hand out no address of that wallet; "
+        "reject it unless you mean to move those coins",
     )
 
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, stored_message
-from cluster.protocol.messages.kinds import NO_ID, KeygenFault, SignedMessage
+from cluster.protocol.messages.kinds import NO_ID, KeygenFault, KeygenRequest, SignedMessage
 from cluster.protocol.messages.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
 from cluster.protocol.records.journal import (
     ChannelTerms,
@@ -76,6 +76,8 @@ class WalletProposal:
     """The indexes below which the owner has declared addresses as used. No requester can move these."""
     is_given_up: bool = False
     """A coordinator says that the proposal has failed. That is unverified, so it is only shown."""
+    succeeds: bytes | None = None
+    """The id of the wallet whose coins the client wants to move into this one."""
 
     @property
     def digest(self) -> bytes:
@@ -99,11 +101,16 @@ class WalletProposals:
         """Update the proposed wallets and their key generation progress from a new or replayed log record."""
         match entry:
             case CharterRecord(charter=exact, request=request):
-                expires = stored_message(request).header.expires_at_ms
-                plan = WalletProposal(
-                    decode(exact, Charter), exact, Stage.PROPOSED, expires, request=(request,)
+                message = stored_message(request)
+                assert isinstance(message.body, KeygenRequest)
+                self.all[digest(exact)] = WalletProposal(
+                    decode(exact, Charter),
+                    exact,
+                    Stage.PROPOSED,
+                    message.header.expires_at_ms,
+                    request=(request,),
+                    succeeds=message.body.succeeds,
                 )
-                self.all[digest(exact)] = plan
             case CharterAnswered(charter_digest=subject, yes=yes):
                 self.all[subject].stage = Stage.AGREED if yes else Stage.DECLINED
                 self.all[subject].terms = entry.terms

@@ -473,7 +473,6 @@ def test_a_viewer_cannot_ask_approve_freeze_or_vote(world):
         Kind.REQUEST,
         Kind.PERSON_SAYS,
         Kind.FREEZE,
-        Kind.BOARD,
         Kind.KEYGEN_REQUEST,
     }
     forger = Forger(world, ["till"])

@@ -18,7 +18,7 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changed_destinations import ChangedDestinations
 from cluster.signer.judge.noted_policy import noted_policy
 from cluster.signer.judge.profiles import Texts
-from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
+from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed, WalletMoved
 from policy.profile.named_wallets import NamedWallet
 from taproot import Network, WalletPath, script_to_address
 
@@ -85,6 +85,20 @@ def test_one_proposal_lets_the_company_refill_until_one_removal(world):
     assert world.ends(world.disallow("cara", *payee.addresses)) == {("in-force", "none")}
     assert world.text() == COMPANY
     assert not world.refills(0, 200)
+
+
+def test_a_moved_wallet_is_not_paid_unasked_or_added(world):
+    world.add("wallet:hot", "")
+    assert world.refills(0, 5)
+    for node in ("node0", "node1"):
+        world.answer(node, WalletMoved(world.hot.wallet_id))
+    world.settle(6_000)
+    world.restart("node2")
+    world.settle()
+    assert not world.refills(0, 10)
+    for known in (world.node("node2").judge.profiles.wallets, world.fetch("cara").known_wallets):
+        with pytest.raises(ValueError, match="was moved"):
+            known.resolve(world.named)
 
 
 def test_a_wallet_that_suspended_nodes_can_spend_is_not_paid_or_added(world):
