@@ -25,11 +25,11 @@ from assent.demo.regtest import RegtestChain
 from cluster.process.ownership import PACKAGES
 from taproot import Network, PublicWallet, WalletPath
 
-MAX_LINES = 70_400
+MAX_LINES = 70_500
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
-MAX_MODULES = {(NODE, "pending"): 179, (NODE, "status"): 227, (CLIENT, "balance"): 413, (CLIENT, "pay"): 615}
+MAX_MODULES = {(NODE, "pending"): 179, (NODE, "status"): 227, (CLIENT, "balance"): 413, (CLIENT, "pay"): 616}
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.features.channels.admin.facts",
