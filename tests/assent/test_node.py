@@ -139,6 +139,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.evidence_file("ab"),
         lambda: node.confirm_copy(bytes(32), b"ack"),
         lambda: node.use_addresses("vault", 1, 2, sign),
+        lambda: node.mark_moved("vault", sign),
         lambda: node.thaw("", sign),
         lambda: node.approve_exit("", bytes(32), sign),
         lambda: node.approve_host("", "spare", sign),
@@ -192,6 +193,7 @@ def test_the_verbs_that_need_a_proof_are_refused_without_one():
     handler = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
     for verb in (
         "use-addresses",
+        "mark-moved",
         "thaw",
         "confirm-clock",
         "confirm-date",
