@@ -104,3 +104,17 @@ class ChannelCloseDue(Body, frozen=True):
     channel: bytes
     reason: str
     height: int
+
+
+class ChannelLoss(Body, frozen=True):
+    """The member saw at block `height` that the transaction `taker` took an output that was ours to claim.
+
+    With 0 `sats`, a reorganisation has undone that.
+    """
+
+    channel: bytes
+    txid: bytes
+    vout: int
+    sats: int
+    taker: bytes
+    height: int

@@ -174,6 +174,7 @@ class Member:
         self.judging.apply(entry)
         self.claiming.apply(entry)
         self.closes.apply(entry)
+        self.stakes.apply(entry)
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that a snapshot may archive."""
@@ -182,6 +183,7 @@ class Member:
             and self.hosts.needs(entry)
             and self.judging.needs(entry)
             and self.claiming.needs(entry)
+            and self.stakes.needs(entry)
         )
 
     # Reports.
