@@ -70,6 +70,7 @@ nav:
           - guides/fund-an-lnd-channel.md
       - Programs:
           - guides/tokens.md
+          - guides/be-notified.md
           - guides/webhooks.md
           - guides/take-payments-in-a-shop.md
       - Operate:

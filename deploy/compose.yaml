@@ -33,7 +33,7 @@ x-member: &member
 
 x-node: &node
   <<: *member
-  command: [node, run]
+  command: [run]
   networks: [cluster]
   depends_on: [coordinator]
 

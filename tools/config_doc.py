@@ -334,12 +334,12 @@ SERVICE_SECTIONS = {
     ),
     "notify": Section(
         "notify",
-        "Who is [told when a payment needs a reply](../guides/webhooks.md#notify-approvers). "
+        "Who is [notified](../guides/be-notified.md). `notify.yaml` has such a list too, and `desktop: false`. "
         "Each entry has either `ntfy` or `command`.",
         {
             "ntfy": ("none", "The URL of an ntfy topic."),
             "token": ("none", "ntfy: an access token."),
-            "amounts": ("`true`", "ntfy: whether the text has amounts and proposed addresses."),
+            "amounts": ("`true`", "Ignored: an ntfy topic never gets amounts or addresses."),
             "allow_plain_http": _PLAIN_HTTP,
             "command": (
                 "none",
@@ -351,7 +351,7 @@ SERVICE_SECTIONS = {
         },
         "client",
         "notify:\n"
-        "  - {ntfy: https://ntfy.example/our-approvals, amounts: false}\n"
+        "  - {ntfy: https://ntfy.example/our-approvals}\n"
         "  - {command: [/usr/local/bin/page, treasury], events: [payment.failed]}",
     ),
 }

@@ -33,7 +33,7 @@ ProtectHome=yes
 # After `assent channel listen`, uncomment this, so that the other members can connect.
 #SocketBindAllow=tcp:7715
 # To block every address except your coordinator's, uncomment these. (Its host name must then be in /etc/hosts.)
-# A member of a channel wallet must also allow the other members, and its chain backend.
+# Allow your ntfy server too. A member of a channel wallet must also allow the other members, and its chain backend.
 #IPAddressDeny=any
 #IPAddressAllow=192.0.2.7"""
 
@@ -66,7 +66,8 @@ def units() -> dict[str, str]:
 
 def _role_unit(role: str, order: str, access: str) -> str:
     name = f"assent-{role}"
-    start = _start_lines(name, f"{role} run --datadir /var/lib/{name}")
+    command = "run" if role == "node" else f"{role} run"  # `assent run` adds a node's notifier
+    start = _start_lines(name, f"{command} --datadir /var/lib/{name}")
     return unit_text(
         role,
         heading=f"One Assent {role}, sandboxed as tightly as systemd allows.\n{_GENERATED}",

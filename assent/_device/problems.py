@@ -113,6 +113,9 @@ class ProblemCode(StrEnum):
     STORE_NOT_DURABLE = "state-store-not-durable"
     STORE_NOT_CURRENT = "state-store-not-current"
     STORE_UNSETTLED = "state-store-unsettled"
+    WRITER_SILENT = "writer-silent"
+    NOBODY_NOTIFIED = "nobody-notified"
+    NOTIFY_FAILING = "notify-failing"
 
     @property
     def is_reminder(self) -> bool:

@@ -33,6 +33,7 @@ GROUPS = {
         "join": Entry("joining.join:join", "Join a wallet with an invitation from another device."),
         "run": Entry("device_run:device_run", "Start this device's node, coordinator and wallet service."),
         "stop": Entry("device_run:stop", "Stop this device's processes."),
+        "notify": Entry("notify:notify", "Choose where this device sends notifications."),
         "doctor": Entry("doctor:doctor", "Check this device for problems and suggest fixes."),
         "health": Entry("monitoring:health_command", "Check that this device's processes can do their work."),
         "metrics": Entry("monitoring:metrics", "Serve this device's metrics and health to Prometheus."),

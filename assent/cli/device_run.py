@@ -45,7 +45,7 @@ def device_run(call: Call, *, background: bool) -> None:
 
     A device runs those of the three that it has. The wallet service finishes open payments: it collects late
     approvals, broadcasts, and rebroadcasts until they confirm. Each runs as a separate process, so that only the
-    node has the passphrase and the key share.
+    node has the key share, and is started again if it is killed. So does the notifier (`assent notify`).
 
     \b
     Examples:

@@ -21,6 +21,7 @@ from assent._device.recover.stored_client import recover_stored_client
 from assent._device.settings.mainnet import acknowledge_mainnet, device_parties
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.mainnet import typed_acknowledgement
+from assent.cli.notify import offer_notifications
 from assent.cli.options import kdf_memory_option, roster_compared_option
 from assent.cli.output import words_table
 from assent.cli.phrase_command import PhraseCommand
@@ -247,6 +248,8 @@ def recover(
     if party.network == MAINNET:
         _allow_mainnet(call, DataDir(Path(party.datadir).parent, party.network))
     call.output.give(party, party.datadir)
+    if call.passphrase.asks:
+        offer_notifications(call, DataDir(Path(party.datadir).parent, party.network))
 
 
 def _allow_mainnet(call: Call, datadir: DataDir) -> None:

@@ -105,7 +105,9 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
     check_backend()
     log = Log("node")
-    signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals before it starts an old node
+    signal.pthread_sigmask(
+        signal.SIG_SETMASK, ()
+    )  # `assent run` blocks signals before it starts its children
     with opened(call.locate(may_be_pending=True), "node") as party:
         keys = load_keys(
             party,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -75,6 +76,9 @@ def coordinator_run(
     from cluster.process.serving import check_backend
 
     check_backend()
+    signal.pthread_sigmask(
+        signal.SIG_SETMASK, ()
+    )  # `assent run` blocks signals before it starts its children
     log, datadir = Log("coordinator"), call.locate("coordinator", may_be_pending=True)
     if seed_fd is not None and (fault := hide_device_secrets(datadir, NETWORKS)):
         log.warning("sandbox unavailable: this process can read the device's sealed seed", why=fault)

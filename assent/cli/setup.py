@@ -22,6 +22,7 @@ from assent.cli.options import kdf_memory_option, roster_compared_option
 from assent.cli.output import words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import show_words
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import FIRST_ROLES
 from cluster.protocol.members.describing import epoch_fingerprint
 from cluster.protocol.roster.roster import Roster
@@ -116,6 +117,10 @@ def init(call: Call, *, kdf_memory: int | None, **options: Any) -> None:
     )
     call.output.talk("Send this public part to the person who runs `assent roster build`:")
     call.output.give(party, party.public_part)
+    if call.passphrase.asks:
+        from assent.cli.notify import offer_notifications
+
+        offer_notifications(call, DataDir(Path(party.datadir).parent, party.network))
 
 
 @click.group()

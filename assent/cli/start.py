@@ -19,6 +19,7 @@ from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.joining.through_folder import FolderOwner
+from assent.cli.notify import offer_notifications
 from assent.cli.options import kdf_memory_option
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
@@ -195,6 +196,7 @@ def _start(
     show_wallet(call.output, result)
     if carrier:
         carrier.finish()
+    offer_notifications(call, result.datadir)
     if result.set_up == "shop":
         from assent.cli.till import offer_till
 

@@ -133,6 +133,7 @@ def _stand_by(
         closing(_Sleeper(datadir, server)) as sleeper,
     ):
         standby.listen()
+        standby.watch.start()
         on_ready()
         while not is_stopped() and standby.step():
             sleeper.pause(_IDLE_MS)
@@ -155,7 +156,7 @@ def _drive(
     requests = OpenRequests(progress, datadir, keys)
     requests.start()
     wallets = _Wallets(progress, datadir, keys, requests, parts, board)
-    start_following(progress, datadir, keys, lambda: parts.settings, board.channels)
+    start_following(progress, datadir, keys)
     start_keeping_stops(progress, datadir, keys)
     devices = DeviceRequests(progress, datadir, keys, wallets.roster)
     answer = _control_handler(progress, datadir, devices, lambda: replace(wallets.status(), store=contact()))

@@ -14,6 +14,7 @@ from assent._client.takeover.starting import begin
 from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Event, Progress
 from assent.service.tasks import TaskThread
+from assent.service.writer_watch import WriterWatch
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import Reply, Request
@@ -45,6 +46,7 @@ class Standby:
         self._contact = StoreContact()
         self._role: Role | None = None
         self._listener = ExitStack()
+        self.watch = WriterWatch(progress, datadir, keys)
 
     def listen(self) -> None:
         """Answer health checks on the API's port. The API refuses every token here, before it reads the log."""
@@ -59,7 +61,8 @@ class Standby:
     def answer(self, request: Request) -> Reply:
         """Answer `status` on the control socket, and refuse all else."""
         if request.get("do") == "status":
-            return ServiceStatus({}, None, store=self._contact)
+            contact = self.watch.contact if self._role is Role.STANDBY else self._contact
+            return ServiceStatus({}, None, store=contact)
         if "errand" in request:  # the coordinator and the device must look for the writer
             raise StateError("the wallet service here is a standby", code="not-running")
         raise StateError(standby_text(read_role(self._datadir)), code="not-writer")

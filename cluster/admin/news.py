@@ -1,4 +1,4 @@
-"""Finds in a node's log and state what people must be told of: freezes, proposals, delays and proofs."""
+"""Finds in a node's log and state what people must be told of: freezes, proposals and requests."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ from collections.abc import Callable, Iterable, Iterator
 from hashlib import sha256
 from itertools import islice
 
+from msgspec.structs import replace
+
 from cluster.admin.dates import local_date
-from cluster.admin.news_requests import GetNews, News, NewsItem
+from cluster.admin.news_requests import APPROVAL_NEEDED, APPROVERS_NEEDED, GetNews, News, NewsItem
 from cluster.admin.proposal_news import ended_policy, open_proposals, payee_item, policy_item, wallet_name
+from cluster.admin.status_replies import Alarm
 from cluster.protocol.board.announced_changes import announcement
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
@@ -19,10 +22,13 @@ from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
 from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
+from cluster.protocol.records.sources import UnrequestedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.policy_changes import Terms
+from cluster.signer.node.deciding.chain import UNREQUESTED_SPEND
 from cluster.signer.node.node import Node
-from policy.judging.tags import awaits_news
+from cluster.signer.node.requests.ticket import State
+from policy.judging.tags import awaits_news, needs_owner
 
 __all__ = ["news_at"]
 
@@ -32,6 +38,12 @@ MAX_RECORDS = 2_000
 MAX_ITEMS = 100
 
 _HOUR_MS = 3_600_000
+
+_ASKED_AFTER_MS = 15_000
+"""How long a request waits before it is news, since other nodes often sign it without this one."""
+
+_LONGEST_WARNING_MS = 6 * _HOUR_MS
+"""A request is about to expire in the last quarter of its life, but not earlier than this before its end."""
 
 _KINDS = frozenset(
     {
@@ -49,6 +61,7 @@ _KINDS = frozenset(
         "statement",
         "proposal-ended",
         "payee-statement",
+        UNREQUESTED_SPEND,
     }
 )
 
@@ -70,6 +83,7 @@ def news_at(node: Node, records_from: Callable[[int], Iterable[Record]], request
         *open_proposals(node, now),
         *_delays(node, now),
         *_proofs(node, now),
+        *_questions(node, now),
         *_ended_freezes(node, now),
     )
     return News(items, first, mark, more=False)
@@ -100,6 +114,8 @@ def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
             return ended_policy(entry, wallet)
         case StatementKept() | ProposalEnded() | PayeeStatement():
             return payee_item(node, entry, now)
+        case UnrequestedSpend():
+            return _unrequested_spend(entry, wallet)
     kind, text = _restriction(node, entry, wallet)
     when = local_date(entry.at_ms, with_zone=True)
     return NewsItem(kind, _mark(record), wallet, entry.at_ms, f"On {when}, {text}. See: assent status")
@@ -120,6 +136,16 @@ def _restriction(node: Node, entry: Body, wallet: str | None) -> tuple[str, str]
             return "resumption", f"node {me} ended its suspension of {name_of(member)}"
     assert isinstance(entry, ThawedRecord)  # the last of `_KINDS`
     return "thaw", f"node {me} ended its own freeze of wallet {wallet}"
+
+
+def _unrequested_spend(spend: UnrequestedSpend, wallet: str | None) -> NewsItem:
+    """Return one item for all of an hour, since a node that was off finds many at once."""
+    text = (
+        f"On {local_date(spend.at_ms, with_zone=True)}, this node saw coins of wallet {wallet} spent without a "
+        f"request. To do: {Alarm.of(UNREQUESTED_SPEND, '').do}"
+    )
+    item_id = sha256(f"{wallet} {spend.at_ms // _HOUR_MS}".encode()).hexdigest()[:32]
+    return NewsItem("alarm", item_id, wallet, spend.at_ms, text, code=UNREQUESTED_SPEND)
 
 
 def _past_member_change(node: Node, seen: ProposalSeen) -> NewsItem | None:
@@ -176,3 +202,33 @@ def _proofs(node: Node, now: Now) -> Iterator[NewsItem]:
             hour_and_text = f"{ticket.made_at_ms // _HOUR_MS} {subject.proof.text}".encode()
             item_id = sha256(ticket.wallet_id + subject.client + hour_and_text).hexdigest()[:32]
             yield NewsItem("proof-requested", item_id, wallet, ticket.made_at_ms, text, state="open")
+
+
+def _questions(node: Node, now: Now) -> Iterator[NewsItem]:
+    """Yield an item for each payment that waits for a person, and another once it is about to expire."""
+    for ticket in node.signing.tickets.listed(now.wall_ms):
+        judgement, left_ms = ticket.judgement, ticket.expires_at_ms - now.wall_ms
+        is_asked = ticket.state is State.OPEN and judgement.decision is Decision.ASK
+        if (
+            not is_asked
+            or now.wall_ms - ticket.made_at_ms < _ASKED_AFTER_MS
+            or ticket.subject.proof is not None
+        ):
+            continue
+        wallet, request_id = wallet_name(node, ticket.wallet_id), ticket.request_id.hex()
+        asks_owner = needs_owner(judgement.codes)
+        waits = f"Wallet {wallet}: a payment waits for {'your approval' if asks_owner else 'its approvers'}"
+        review = f"To review it, run: assent approve {request_id[:16]}"
+        item = NewsItem(
+            APPROVAL_NEEDED if asks_owner else APPROVERS_NEEDED,
+            request_id,
+            wallet,
+            ticket.made_at_ms,
+            f"{waits}. {review}",
+            state="open",
+            client=node.roster.name_of(ticket.subject.client),
+        )
+        yield item
+        if 0 < left_ms <= min(_LONGEST_WARNING_MS, (ticket.expires_at_ms - ticket.made_at_ms) // 4):
+            expires = local_date(ticket.expires_at_ms, with_zone=True)
+            yield replace(item, type="request-expiring", text=f"{waits}, and expires on {expires}. {review}")

@@ -1,4 +1,4 @@
-"""The read-only request with which the wallet service learns what people must be told of, and its reply."""
+"""The read-only request with which the notifier learns what people must be told of, and its reply."""
 
 from __future__ import annotations
 
@@ -9,9 +9,12 @@ from msgspec import Struct
 from cluster.admin.request_fields import Index, Text
 from cluster.admin.requests import Request
 
-__all__ = ["GetNews", "News", "NewsItem", "Outcome"]
+__all__ = ["APPROVAL_NEEDED", "APPROVERS_NEEDED", "GetNews", "News", "NewsItem", "Outcome"]
 
 Outcome = Literal["open", "done", "dropped"]
+
+APPROVAL_NEEDED, APPROVERS_NEEDED = "approval-needed", "approvers-needed"
+"""The types of a payment that waits for the node's owner, and of one that waits only for approvers."""
 
 
 class NewsItem(Struct, frozen=True):
@@ -23,6 +26,8 @@ class NewsItem(Struct, frozen=True):
         state: `open` while somebody can object, and `dropped` if it has ended without taking effect.
         due_ms: when it is to take effect, if that is known.
         missed_text: the line to send if it does not take effect then.
+        client: the name of the client that made the request, if it is about one.
+        code: the code of an alarm.
     """
 
     type: str
@@ -34,6 +39,8 @@ class NewsItem(Struct, frozen=True):
     state: Outcome = "done"
     due_ms: int | None = None
     missed_text: str = ""
+    client: str | None = None
+    code: str = ""
 
 
 class News(Struct, frozen=True):

@@ -298,7 +298,7 @@ def _connected(
 
 
 def _news(party: Party, node: Node, request: Mapping[str, object], now: Now) -> News:
-    from cluster.admin.news import news_at  # imported late: only a service with `notify` asks
+    from cluster.admin.news import news_at  # imported late: only a notifier asks
     from cluster.admin.news_requests import GetNews
 
     return news_at(node, party.store.read, GetNews.from_json(request), now)

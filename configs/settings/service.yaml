@@ -37,7 +37,6 @@ webhooks:
 notify:
   - ntfy: https://ntfy.example/our-approvals
     token: tk_example           # for a protected topic
-    amounts: false              # leave amounts out of the text
   - command: [/usr/local/bin/page, treasury]    # runs without a shell, and gets the event as JSON on stdin
     events: [payment.failed]    # further event types to tell of
     wallets: [main]

@@ -37,6 +37,13 @@ NODE_BEHIND = "node-behind"
 """A node would approve, but may have missed a freeze or a rejection. The node adds this code, not its policy."""
 
 CHAIN_TAGS = frozenset({CHAIN_QUORUM, CHAIN_FRESH, CHAIN_BEHIND, CHAIN_SLOW})
+APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
+
+
+def needs_owner(codes: Collection[str]) -> bool:
+    """Return False if a verdict that asks, with these codes, lacks only approvers and not the node's owner."""
+    lacking = set(codes) - CHAIN_TAGS
+    return not lacking or not lacking <= APPROVER_CODES
 
 
 def awaits_chain(codes: Collection[str]) -> bool:

@@ -19,6 +19,7 @@ from worlds.waiting import PATIENCE_S, eventually
 
 PROGRAM = [sys.executable, "-c", "from assent.__main__ import main; main()"]
 SIZE = (80, 200)
+WHERE_TO_NOTIFY = r"Where to send notifications \[\w+\]: "
 
 
 def await_raw(terminal: int) -> None:
@@ -55,6 +56,8 @@ class Terminal:
                 os.execve(program[0], typed, env)
         self.screen, self.seen, self.answers = "", 0, 0
         self.code: int | None = None
+        self.destination: str | None = "none"
+        """What is typed when a set-up asks where to send notifications. With None, the test answers."""
 
     def see(self, pattern: str, patience_s: float = PATIENCE_S) -> re.Match[str]:
         """Wait until the text appears on the screen, after the previous match."""
@@ -124,6 +127,8 @@ class Terminal:
             except OSError:
                 return False
             self.screen += piece.decode(errors="replace").replace("\r\n", "\n")
+            if piece and self.destination and re.search(WHERE_TO_NOTIFY + "$", self.screen[-80:]):
+                self.type(self.destination)
             return bool(piece)
         return True
 

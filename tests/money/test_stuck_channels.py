@@ -15,7 +15,7 @@ from assent._client.channels.overview import fetch_channel_wallet
 from assent._client.channels.totals import totals_of
 from assent._device.channels import checks
 from assent._device.monitoring.channel_samples import channel_samples
-from assent.service.members import MemberFollower
+from assent._device.notifications.findings import alarm_conditions
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.status_replies import CoordinatorStatus
 from cluster.admin.verbs import with_sections
@@ -168,8 +168,7 @@ def test_all_surfaces_agree_on_a_stuck_channel(purse, monkeypatch, event, condit
 def notified_beside_a_member(known):
     member = SimpleNamespace(wallet=known.wallet, health=ChannelHealth(known.wallet, 2, 3, 1))
     node = SimpleNamespace(name="home", heads=SimpleNamespace(alarms=()), channels=[member])
-    follower = MemberFollower(print, None, None, SimpleNamespace(notify=[]), lambda: [known])
-    return [notice.about.code for _ in range(2) for notice in follower._lasting_findings(node)]
+    return [condition.message.data.code for condition in alarm_conditions(node, [known])]
 
 
 def test_the_balance_names_two_problems_without_the_service(purse):

@@ -20,13 +20,13 @@ from worlds.paper_queue import QueuePocket, submission
 from worlds.receiver import Receiver, receiving
 from worlds.stored_clients import Faults, restart, turn_on
 
+from assent._client.deliveries.posting import NotDelivered
 from assent._client.payment_state.event_log import EventDeposit, EventType, WalletEvent
 from assent._client.settings.service_config import parse_service_config
 from assent._client.stored_log.uploader import forget_uploader
 from assent.service.delivery import channels
 from assent.service.delivery.destinations import Destination, destinations
 from assent.service.delivery.notices import event_notice
-from assent.service.delivery.posting import NotDelivered
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.moves import MoveRecord
@@ -101,7 +101,7 @@ def test_a_request_is_announced_once_with_what_to_type(make: Make) -> None:
     payment = notified.pay("--note", "approve this at once")
     [text] = notified.serve(5)
     assert text == (
-        f"Wallet {notified.pocket.wallet.charter.name}: payment {payment['id'][:12]} of 30,000 sat needs a reply. "
+        f"Wallet {notified.pocket.wallet.charter.name}: payment {payment['id'][:12]} needs a reply. "
         "Still needed: the owners of 2 of node0, node1 and node2 must approve. "
         f"To review it, run: assent approve {payment['request_id'][:16]}"
     )
@@ -119,7 +119,7 @@ def test_a_batch_is_announced_once_and_not_for_each_payment(make: Make) -> None:
     notified.pocket.configure("batch_every: 1s")
     notified.pocket.submit(*(submission(number, batch=True) for number in (1, 2, 3)))
     [text] = notified.serve(8)
-    assert f"batch {notified.pocket.info(1).batch[:12]} of 30,000 sat needs a reply" in text
+    assert f"batch {notified.pocket.info(1).batch[:12]} needs a reply" in text
     notified.approve("node0", "node1")
     assert ["is broadcast" in text for text in notified.serve(5)] == [False, True]
 
@@ -143,7 +143,7 @@ def test_nobody_is_told_while_enough_nodes_have_approved_and_only_the_signature_
 
 
 def test_after_a_stop_only_a_request_that_still_waits_is_announced(make: Make) -> None:
-    notified = make(more="events: [deposit.confirmed], amounts: false")
+    notified = make(more="events: [deposit.confirmed], amounts: true")
     notified.pocket.earn(100_000, 100_000, 100_000)
     notified.pay("--key", "expired")
     notified.pocket.skip(hours=23)
@@ -166,7 +166,7 @@ def test_a_request_is_announced_once_ntfy_is_back_and_before_other_events(make: 
     notified.pocket.world.advance(60_000)
     request, deposit = notified.serve(1)
     assert "needs a reply" in request
-    assert "a deposit of 1,000,000 sat is confirmed" in deposit
+    assert "a deposit is confirmed" in deposit
     assert set(notified.pocket.troubles()) == {"not-delivered"}
 
 

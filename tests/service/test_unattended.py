@@ -104,10 +104,8 @@ def test_a_killed_service_delivers_every_event_and_announces_only_the_request_th
         asked = wallet.ask_to_pay(55_000)
         [notice] = eventually(lambda: ntfy.accepted)
         assert notice.body.decode().endswith(f"assent approve {wallet.asked()[0][:16]}")
-        os.kill(cluster.service_pid(), signal.SIGKILL)
-        eventually(lambda: not cluster.service_pid())
+        cluster.kill_service()
         shop.answer = lambda posted: 200
-        cluster.start_service()
         wallet.approve()
 
         def delivered() -> list[tuple[str, str | None]]:
@@ -117,7 +115,8 @@ def test_a_killed_service_delivers_every_event_and_announces_only_the_request_th
         eventually(lambda: ("payment.broadcast", asked) in delivered())
         assert delivered()[:2] == [("deposit.confirmed", None)] * 2
         assert [kind for kind, _ in delivered()].count("payment.broadcast") == 2
-        assert len(ntfy.requests) == 1
+        eventually(lambda: len(ntfy.requests) > 1)
+        assert [b"was killed" in posted.body for posted in ntfy.requests] == [False, True]
     assert "webhook 1 (127.0.0.1)" in cluster.service_log()
     assert not [text for text in ("HIDDEN", secret[6:], "topic") if text in cluster.service_log()]
 
@@ -181,9 +180,7 @@ def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: Served
     with cluster.running_whole_device() as parties:
         assert parties == ["node", "client"]
         payment = wallet.ask_to_pay(40_000)
-        killed = cluster.service_pid()
-        os.kill(killed, signal.SIGKILL)
-        eventually(lambda: cluster.service_pid() not in (0, killed))
+        cluster.kill_service()
         wallet.approve()
 
         assert eventually(lambda: wallet.paid_sats(STRANGER)) == [40_000]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import base64
 import os
-import signal
 import time
 from collections import defaultdict
 from collections.abc import Iterator
@@ -20,7 +19,6 @@ from worlds.http_api import ApiClient, new_token
 from worlds.ports import free_port
 from worlds.receiver import Receiver, receiving
 from worlds.served import PASSPHRASE, ServedCluster, ServedWallet
-from worlds.waiting import eventually
 from worlds.withdrawals import Chain, Exchange, check_chain, check_export, generous_cluster, sats_of
 
 from assent._client.settings.service_config import service_file
@@ -67,9 +65,7 @@ def kill_and_restart(cluster: ServedCluster, exchange: Exchange, victim: str) ->
     unsigned = reached["awaiting_approval"] - reached["signed"] - reached["broadcast"] - reached["confirmed"]
     print(f"killing {victim}: {len(exchange.replies)} keys accepted, {len(unsigned)} waiting for a signature")
     if victim == "service":
-        os.kill(cluster.service_pid(), signal.SIGKILL)
-        eventually(lambda: not cluster.service_pid())
-        cluster.start_service()
+        cluster.kill_service()
     else:
         cluster.stop(victim, kill=True)
         cluster.start(victim)

@@ -25,6 +25,7 @@ from worlds.btcd import Btcd
 from worlds.http_api import Answer, ApiClient
 from worlds.ports import free_port
 from worlds.postgres import Postgres, postgres
+from worlds.processes import parent_of
 from worlds.receiver import Posted, Receiver, receiving
 from worlds.served import ServedCluster
 from worlds.waiting import eventually
@@ -196,7 +197,9 @@ class Day:
             os.kill(pid, signal.SIGCONT)
 
     def destroy_writer(self) -> None:
-        os.kill(self.company.service_pid(), signal.SIGKILL)
+        service = self.company.service_pid()
+        for pid in (parent_of(service), service):
+            os.kill(pid, signal.SIGKILL)
         self.company.stop("home", COORDINATOR, kill=True)
         eventually(lambda: not self.company.service_pid())
         self.check_files()
@@ -229,7 +232,7 @@ class Day:
         company.run(node, "backup", "show", "--out", str(company.root / f"{node}.backup")).need()
         self._check_secret(self.api.machines[client].get("/healthz").body, "/healthz")
         service = company.service_pid(client)
-        supervisor = Path(f"/proc/{service}/stat").read_text().rpartition(")")[2].split()[1]
+        supervisor = parent_of(service)
         for pid in (service, supervisor):
             arguments = Path(f"/proc/{pid}/cmdline").read_bytes()
             assert bytes(company.datadir(client)) in arguments

@@ -73,6 +73,7 @@ class Publisher:
         """Kill the service, and then its parent `assent service run`."""
         pid = process_at(self._datadir.control_socket)
         assert pid > 0
+        self.cluster.running[self.client].send_signal(signal.SIGSTOP)  # or it would start another
         os.kill(pid, signal.SIGKILL)
         self.cluster.stop(self.client, kill=True)
         self.world.until("the service has ended", lambda: not process_at(self._datadir.control_socket))

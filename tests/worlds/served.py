@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import os
 import re
+import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -69,6 +71,11 @@ class ServedCluster(WarmCluster):
         """Run `assent service run --background`, unless the service is running."""
         if not self.service_pid():
             self.run(CLIENT, "service", "run", "--background", passphrase=True).need()
+
+    def kill_service(self) -> None:
+        """Kill the service, and wait until its supervisor has started another."""
+        os.kill(killed := self.service_pid(), signal.SIGKILL)
+        eventually(lambda: self.service_pid() not in (0, killed))
 
     @contextmanager
     def running_whole_device(self) -> Iterator[list[str]]:

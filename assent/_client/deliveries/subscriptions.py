@@ -21,6 +21,7 @@ from cluster.io.storage.files import read_private, write_private
 __all__ = [
     "Entry",
     "Subscription",
+    "destination_id",
     "find_subscriptions",
     "has_subscribed",
     "restore_subscriptions",
@@ -95,7 +96,7 @@ def _read(directory: Path) -> list[Subscription]:
 def _match(stored: Sequence[Subscription], entries: Sequence[Entry]) -> list[Subscription | None]:
     """Match by destination, or else by secret, so that a webhook keeps its place when one of the two changes."""
     unmatched = {subscription.destination: subscription for subscription in stored}
-    matched = [unmatched.pop(_destination(entry), None) for entry in entries]
+    matched = [unmatched.pop(destination_id(entry), None) for entry in entries]
     by_secret = {old.secret_hash: old for old in unmatched.values() if old.secret_hash}
     return [
         old or by_secret.pop(_secret_hash(entry), None) for old, entry in zip(matched, entries, strict=True)
@@ -106,10 +107,11 @@ def _updated(entry: Entry, old: Subscription | None, now_ms: int) -> Subscriptio
     old = old or Subscription(secrets.token_hex(8), "", "", {})
     names = entry.only.wallets or (*old.wallets, _ALL_WALLETS)
     wallets = {name: old.since_ms(name) or now_ms for name in names}
-    return Subscription(old.id, _destination(entry), _secret_hash(entry), wallets)
+    return Subscription(old.id, destination_id(entry), _secret_hash(entry), wallets)
 
 
-def _destination(entry: Entry) -> str:
+def destination_id(entry: Entry) -> str:
+    """Return a hash of an entry's URL or command."""
     named = (
         ["webhook", entry.url] if isinstance(entry, WebhookConfig) else ["notify", entry.ntfy, entry.command]
     )

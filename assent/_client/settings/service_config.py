@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -45,7 +46,10 @@ __all__ = [
     "ServiceConfig",
     "Url",
     "WebhookConfig",
+    "notify_entries",
     "parse_service_config",
+    "parse_with_secrets",
+    "read_secret_text",
     "read_service_config",
     "read_service_text",
     "service_file",
@@ -118,9 +122,13 @@ class NotifyConfig:
     command: tuple[str, ...] = field(default=(), repr=False)
     ntfy: Url | None = None
     token: str = field(default="", repr=False)
-    amounts: bool = True
     only: EventFilter = EventFilter()
     often_off: tuple[str, ...] = ("spare",)
+
+    @property
+    def amounts(self) -> bool:
+        """True if the texts may have amounts and addresses. A push service, and whoever knows its topic, reads all."""
+        return self.ntfy is None
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,7 +170,11 @@ def read_service_config(datadir: DataDir) -> ServiceConfig:
 
 def read_service_text(datadir: DataDir) -> str:
     """Return the text of service.yaml without a byte order mark, or "" if there is no such file."""
-    path = service_file(datadir)
+    return read_secret_text(service_file(datadir))
+
+
+def read_secret_text(path: Path) -> str:
+    """Return a private settings file's text without a byte order mark, or "" if there is no such file."""
     if not exists(path) and not is_symlink(path):
         return ""
     check_private_file(path)
@@ -171,10 +183,15 @@ def read_service_text(datadir: DataDir) -> str:
 
 def parse_service_config(text: str, file: str) -> ServiceConfig:
     """Parse the text of a service.yaml. Raise SettingsError with the line number if it is invalid."""
+    return parse_with_secrets(text, file, _service) or ServiceConfig()
+
+
+def parse_with_secrets[Settings](text: str, file: str, parse: Callable[[Node], Settings]) -> Settings | None:
+    """Parse a settings file, or return None if it has only comments. No SettingsError repeats one of its values."""
     if all(line.strip()[:1] in ("", "#") for line in text.splitlines()):
-        return ServiceConfig()
+        return None
     try:
-        return _service(parse_settings(text, file))
+        return parse(parse_settings(text, file))
     except (ProfileError, SettingsError) as wrong:
         raise SettingsError(file, wrong.line, _safe_path(wrong.path), _safe_text(wrong)) from None
 
@@ -195,10 +212,8 @@ def _safe_text(wrong: ProfileError | SettingsError) -> str:
 def _service(tree: Node) -> ServiceConfig:
     fields, defaults = Fields(tree, _KEYS), ServiceConfig()
     webhooks = entries_of(fields.get("webhooks"), _webhook, "write a list of entries with `url` and `secret`")
-    notify = entries_of(fields.get("notify"), _notify, "write a list of entries with `command` or `ntfy`")
     # What has been delivered is stored by destination.
     check_distinct(fields, "webhooks", [webhook.url for webhook in webhooks])
-    check_distinct(fields, "notify", [entry.ntfy or entry.command for entry in notify])
     http, public = _http(fields.get("http")), _public(fields.get("public"))
     if http and public and http.port == public.port:
         raise wrong_at(fields, "public", "has the port of the private HTTP API; choose another `listen`")
@@ -207,7 +222,7 @@ def _service(tree: Node) -> ServiceConfig:
         public=public,
         loop_out=_loop_out(fields.get("loop_out")),
         webhooks=webhooks,
-        notify=notify,
+        notify=notify_entries(fields),
         batch_every_s=_batch_every(fields.get("batch_every")) or defaults.batch_every_s,
         batch_size=number_of(fields.get("batch_size"), _MAX_BATCH_SIZE) or defaults.batch_size,
     )
@@ -340,14 +355,20 @@ def _event_types(node: Node) -> tuple[str, ...]:
     return tuple(dict.fromkeys(types))
 
 
+def notify_entries(fields: Fields) -> tuple[NotifyConfig, ...]:
+    """Parse the list under the key `notify`."""
+    entries = entries_of(fields.get("notify"), _notify, "write a list of entries with `command` or `ntfy`")
+    check_distinct(fields, "notify", [entry.ntfy or entry.command for entry in entries])
+    return entries
+
+
 def _notify(node: Node) -> NotifyConfig:
     fields = Fields(node, _NOTIFY_KEYS)
     command = fields.get("command")
     if (command is None) == (fields.get("ntfy") is None):
         raise ProfileError(node.line, node.path, "set either `command` or `ntfy`")
     if command is None:
-        amounts = need_flag(fields.get("amounts"), default=True)
-        return NotifyConfig((), _topic(fields), _token(fields), amounts, _filter(fields), _often_off(fields))
+        return NotifyConfig((), _topic(fields), _token(fields), _filter(fields), _often_off(fields))
     for key in ("token", "amounts", "allow_plain_http"):
         if fields.get(key) is not None:
             raise wrong_at(fields, key, "is for `ntfy` only; remove it")

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import yaml
 from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode
 
-__all__ = ["is_mapping_at", "with_item", "with_value", "without_key"]
+__all__ = ["is_mapping_at", "with_item", "with_value", "without_item", "without_key"]
 
 
 def is_mapping_at(text: str, key: str) -> bool:
@@ -54,6 +54,19 @@ def without_key(text: str, key: str) -> str:
             rest = text[_end(value) :]
             return text[: name.start_mark.index] + re.sub(r"\A\s*,", "", rest)
     return text
+
+
+def without_item(text: str, key: str, index: int) -> str:
+    """Return `text` without one item of the top-level list `key`."""
+    items = _child(_root(text), key)
+    assert isinstance(items, CollectionNode)
+    if len(items.value) == 1:
+        return without_key(text, key)
+    item = items.value[index]
+    before, after = text[: item.start_mark.index], text[_end(item) :]
+    if items.flow_style:
+        return before + re.sub(r"\A\s*,\s*", "", after)
+    return re.sub(r" *-\s*\Z", "", before) + after.partition("\n")[2]
 
 
 def _root(text: str) -> Node | None:

@@ -19,7 +19,7 @@ from cluster.protocol.records.payment_terms import PaymentCondition
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.still_needed import BudgetsUsed
 from cluster.protocol.requests.subject import request_number
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, NODE_BEHIND, awaits_chain
+from policy.judging.tags import APPROVER_CODES, NODE_BEHIND, awaits_chain, needs_owner
 
 ABSENCES = {
     "unreachable": "cannot be reached",
@@ -28,7 +28,6 @@ ABSENCES = {
 }
 """Descriptions of a node that gave no verdict, by the reachability that the coordinator reports."""
 
-APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 """The verdict codes with which a node asks for the roster's approvers instead of its owner."""
 
 IN_THE_APP = "approve it in the app"
@@ -38,12 +37,6 @@ IN_THE_APP = "approve it in the app"
 def with_codes(text: str, codes: Collection[str]) -> str:
     """Append verdict codes to `text` in parentheses, if there are any."""
     return f"{text} ({', '.join(codes)})" if codes else text
-
-
-def needs_owner(codes: Collection[str]) -> bool:
-    """Return False if a verdict that asks, with these codes, lacks only approvers and not the node's owner."""
-    lacking = set(codes) - CHAIN_TAGS
-    return not lacking or not lacking <= APPROVER_CODES
 
 
 def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_phone: bool = False) -> str:

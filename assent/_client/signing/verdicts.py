@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from assent._client.signing.awaited_words import lacking_view, still_condition, still_text
 from assent._client.signing.events import (
-    APPROVER_CODES,
     ActsAwaited,
     ApprovalAwaited,
     ApprovalGiven,
@@ -31,7 +30,6 @@ from assent._client.signing.events import (
     RequestIdentified,
     RoundTripNeeded,
     SignersAwaited,
-    needs_owner,
     with_codes,
 )
 from assent._client.signing.phones import by_device
@@ -48,7 +46,7 @@ from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 from cluster.protocol.requests.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.roster.roster import Roster
-from policy.judging.tags import ASK, ASK_NUMBER, awaits_news
+from policy.judging.tags import APPROVER_CODES, ASK, ASK_NUMBER, awaits_news, needs_owner
 
 __all__ = [
     "LAPSED",

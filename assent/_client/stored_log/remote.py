@@ -15,7 +15,7 @@ from cluster.io.state_store.config import StoreLocation
 from cluster.io.state_store.findings import Code, Empty, Seen, StoreFault
 from cluster.io.state_store.mark import Mark
 from cluster.io.state_store.mark_file import MarkFile
-from cluster.io.state_store.protocol import StateStore
+from cluster.io.state_store.protocol import MAX_VERSION, StateStore
 from cluster.io.state_store.reading import look
 from cluster.io.state_store.renewing import WRITE_BYTES
 from cluster.io.state_store.writing import Writer
@@ -65,6 +65,10 @@ class Remote:
             raise StoreFault(Code.EMPTY, "the store has no log of this client")
         self._check_cluster(seen)
         return position, seen.through == at.hash if seen.head.height > at.height else seen.head == at
+
+    def head_version(self) -> int:
+        """Return a number that changes with every write. Raise StoreFault if the store has no log."""
+        return self.look(Head(MAX_VERSION, bytes(32)))[0].head_version
 
     def append(self, position: Position, records: Sequence[Record]) -> Position:
         """Append records, or none, if the log still ends at `position`. Raise VersionConflict otherwise."""

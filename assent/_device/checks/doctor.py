@@ -40,6 +40,7 @@ from assent._device.checks.checklist import Check, open_checks
 from assent._device.checks.leaf_checks import leaf_problems
 from assent._device.checks.policy_checks import copy_problems, rescue_problems
 from assent._device.monitoring.readings import releases_at_service, stopped_parts
+from assent._device.notifications.checks import notifier_problems
 from assent._device.phone.app_failure import OPEN_THE_PORT, app_failure
 from assent._device.policies.checks import policy_problems
 from assent._device.policies.profile_files import wall_ms
@@ -125,6 +126,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     for party in dict.fromkeys((datadir, client)):
         problems += server_problems(party, progress)
     problems += _check_service_settings(client)
+    problems += notifier_problems(datadir)
     problems += _check_service(datadir, client, progress)
     problems += _check_backend(datadir, progress)
     problems += _check_members(datadir, config)

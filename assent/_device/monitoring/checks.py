@@ -1,6 +1,7 @@
 """Decide whether a device's processes can do their work. An owner's choice, such as a freeze, is never a fault.
 
 A process is judged by its own state, not by its peers', so that a supervisor restarts or waits for the right one.
+Only a standby also judges its writer, since nobody else may notice that payouts have stopped.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ class ReasonCode(StrEnum):
     PROGRAMS_HELD = "programs-held"
     STANDBY = "standby"
     STANDBY_OUTDATED = "standby-outdated"
+    WRITER_SILENT = "writer-silent"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -66,7 +68,7 @@ REASON_TEXTS = {
     ReasonCode.ROLLBACK_UNPROVEN: (
         "the node signs nothing until its peers confirm that its data is the latest; see `assent quarantine show`"
     ),
-    ReasonCode.STATE_STORE_FAILING: "new records do not reach the state store; see `assent status`",
+    ReasonCode.STATE_STORE_FAILING: "the state store fails, so new records do not reach it; see `assent status`",
     ReasonCode.BACKEND_UNREACHABLE: "the chain backend cannot be reached; see `assent chain test`",
     ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
     ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
@@ -82,6 +84,9 @@ REASON_TEXTS = {
     ReasonCode.PROGRAMS_HELD: "the client may have missed payments, so programs or payments wait; see `assent doctor`",
     ReasonCode.STANDBY: "this HTTP API belongs to a standby; send requests to the writer",
     ReasonCode.STANDBY_OUTDATED: "this computer has a former key of the client; see `assent doctor`",
+    ReasonCode.WRITER_SILENT: (
+        "the client's writer has stopped, and so have payouts; start it, or run `assent client take-over` here"
+    ),
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -174,6 +179,7 @@ def faults_of(reading: Reading) -> list[ReasonCode]:
             return list(_node_faults(node))
         case ServiceStatus() as service:
             store = [ReasonCode.STATE_STORE_FAILING] if reading.store and reading.store.is_failing else []
+            store += [ReasonCode.WRITER_SILENT] if reading.store and reading.store.is_writer_silent else []
             return [*store, *dict.fromkeys(_service_faults(service, reading.datadir.network))]
         case OracleStatus() as oracle if oracle.silent:
             return [ReasonCode.OWN_ORACLE_SILENT]

@@ -42,6 +42,7 @@ class ClientStore(Struct, frozen=True):
         trouble: why the wallet service's last use of the store failed, or "".
         unsettled: lines about what this computer did in a log that was set aside.
         is_replaced: the node beside this copy knows that its key is no member's any more.
+        is_writer_silent: on a standby, whether the writer has stopped writing. None until its service knows.
     """
 
     where: str
@@ -52,6 +53,7 @@ class ClientStore(Struct, frozen=True):
     trouble: str = ""
     unsettled: tuple[str, ...] = ()
     is_replaced: bool = False
+    is_writer_silent: bool | None = None
 
     @property
     def is_failing(self) -> bool:
@@ -66,7 +68,11 @@ class ClientStore(Struct, frozen=True):
         if self.is_replaced:
             return "ATTENTION: this computer has a former key of the client; see `assent doctor`"
         if self.role == "standby":
-            return f"this is a standby; the last known writer is {self.writer or 'another computer'}"
+            silent = (
+                "the writer has stopped writing, so payouts have stopped" if self.is_writer_silent else ""
+            )
+            fault = f"; ATTENTION: {self.trouble or silent}" if self.trouble or silent else ""
+            return f"this is a standby; the last known writer is {self.writer or 'another computer'}{fault}"
         if self.role == "behind":
             return f"ATTENTION: it has a newer log than this computer; {self.trouble or 'this is not the writer now'}"
         lag = f"lacks {self.lag_records:,} of its records" if self.lag_records else "is up to date"
@@ -103,7 +109,8 @@ def _read(client: DataDir, contact: StoreContact | None) -> ClientStore:
     role, where = read_role(client), _where(client)
     trouble = "" if contact is None else contact.trouble
     if role.role is Role.STANDBY:
-        return ClientStore(where, "standby", role.writer)
+        is_silent = None if contact is None else contact.is_writer_silent
+        return ClientStore(where, "standby", role.writer, trouble=trouble, is_writer_silent=is_silent)
     if role.role is Role.BEHIND:
         return ClientStore(where, "behind", role.writer, trouble=trouble)
     lag = max(0, Witness.head_in(log_stamp(client)).height - marked_height(client.path))

@@ -48,11 +48,15 @@ class FollowedWallet(Struct, frozen=True):
 
 
 class StoreContact(Struct, frozen=True):
-    """Whether the state store confirmed the service's last write, and else the code and the text of the failure."""
+    """Whether the state store confirmed the service's last write, and else the code and the text of the failure.
+
+    Only a standby knows `is_writer_silent`, once it has watched the store for a time.
+    """
 
     is_confirmed: bool = False
     code: str = ""
     trouble: str = ""
+    is_writer_silent: bool | None = None
 
 
 class ServiceStatus(Struct, frozen=True):

@@ -23,6 +23,7 @@ _ROLES = {
     "node run": "node",
     "coordinator run": "coordinator",
     "service run": "service",
+    "notify run": "notifier",
     "serve-wallets": "service",
 }
 

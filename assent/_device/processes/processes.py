@@ -32,6 +32,7 @@ __all__ = [
     "is_service_running",
     "log_file",
     "parties_of",
+    "restart_socket",
     "stop_device",
 ]
 
@@ -95,14 +96,15 @@ def stop_device(datadir: DataDir) -> list[str]:
         StateError: one is still running after `STOP_S` seconds.
     """
     parties = {"oracle": datadir} if exists(datadir.oracle_settings_file) else parties_of(datadir)
-    pids = {role: pid for role, party in parties.items() if (pid := process_at(party.control_socket))}
+    pids = {role: pid for role, party in parties.items() if (pid := _process_of(party))}
     if not pids:
         raise UsageError("none of this device's processes is running", code="not-running")
+    restarts = [socket for socket in map(restart_socket, parties.values()) if process_at(socket)]
     for pid in pids.values():
         with suppress(ProcessLookupError):  # when one exits, `assent run` stops the others
             os.kill(pid, signal.SIGTERM)
     deadline = time.monotonic() + STOP_S
-    while any(process_at(party.control_socket) for party in parties.values()):
+    while any(process_at(party.control_socket) for party in parties.values()) or any(map(exists, restarts)):
         if time.monotonic() > deadline:
             raise StateError(
                 f"not all of the processes {', '.join(map(str, pids.values()))} stopped within {STOP_S:g} s; "
@@ -112,6 +114,15 @@ def stop_device(datadir: DataDir) -> list[str]:
         time.sleep(0.05)
     stop_retired(datadir)
     return list(pids)
+
+
+def restart_socket(party: DataDir) -> Path:
+    """Return the socket at which `assent run` listens while it restarts a party's process."""
+    return party.path / "restart.sock"
+
+
+def _process_of(party: DataDir) -> int:
+    return process_at(party.control_socket) or process_at(restart_socket(party))
 
 
 def is_service_running(datadir: DataDir) -> bool | None:

@@ -19,6 +19,7 @@ from assent._client.members.roster_stores import RESTARTING, known_roster_store
 from assent._device.directory.anchors import anchor_beside, anchored
 from assent._device.directory.datadir import clear_half_made, kdf_cost, make_datadir, make_part
 from assent._device.directory.locating import RETIRED, SUCCESSOR, finish_exchange
+from assent._device.notifications.presence import copy_notifier_files
 from assent._device.renewal.companions import due_companions, renew_companions, share_roster_store
 from assent._device.renewal.grants import MovedGrants, moved_grants
 from cluster.errors import ClusterError, Refused, StateError, UsageError, Waiting
@@ -192,6 +193,7 @@ def _exchange(datadir: DataDir, passphrase: bytes) -> None:
         store = old.config.state_store and replace(old.config.state_store, store_id="")
         config = replace(old.config, anchor=new.config.anchor, state_store=store)
         write_private(place.config_file, write_config(config))
+        copy_notifier_files(datadir, place)
         retired.root.mkdir(mode=0o700, exist_ok=True)
         datadir.path.rename(retired.path)
         fsync_directory(retired.root)

@@ -72,6 +72,9 @@ def _check_store(client: DataDir, store: ClientStore, progress: Progress) -> Ite
     elif store.is_failing:
         fix = "repair the store, and test it with `assent store check`; the wallet service keeps trying"
         yield Problem(ProblemCode.STORE_FAILING, store.describe(), fix)
+    elif store.is_writer_silent:
+        fix = "start the writer's wallet service, or run `assent client take-over` here"
+        yield Problem(ProblemCode.WRITER_SILENT, store.describe(), fix)
     elif store.role == "behind" or (store.lag_records and not store.is_confirmed):
         fix = "let the wallet service catch up; `assent run` starts it"
         yield Reminder(ProblemCode.STORE_NOT_CURRENT, store.describe(), fix)

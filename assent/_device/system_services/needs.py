@@ -11,6 +11,7 @@ from msgspec import Struct
 from assent._client.channels.peers import LIGHTNING_PORT
 from assent._client.settings.service_config import ServiceConfig, read_service_config
 from assent._device.channels.member_listening import DEFAULT_PORT
+from assent._device.notifications.settings import NotifyingDevice, destinations_of
 from assent._device.processes.processes import parties_of
 from assent._device.processes.program import program
 from assent._device.renewal.retiring import is_renewing
@@ -24,7 +25,7 @@ __all__ = ["Needs", "device_needs", "metrics_needs"]
 
 _KINDS = {
     "device": ("run",),
-    "node": ("node", "run"),
+    "node": ("run",),
     "coordinator": ("coordinator", "run"),
     "client": ("service", "run"),
 }
@@ -56,6 +57,9 @@ def device_needs(datadir: DataDir) -> Needs:
     configs = {party: read_config(party) for party in parties.values()}
     service = read_service_config(parties["client"]) if "client" in parties else ServiceConfig()
     files = [*_service_files(service), *(file for config in configs.values() for file in _files(config))]
+    if kind != "coordinator":
+        entries = (destination.entry for destination in destinations_of(NotifyingDevice.of(datadir)).usable)
+        files += (Path(entry.command[0]) for entry in entries if entry.command)
     ports = [port for party, config in configs.items() for port in _ports(party, config)]
     return Needs(
         kind=kind,
@@ -124,7 +128,6 @@ def _postgres_files(location: PostgresLocation) -> Iterator[Path]:
 def _service_files(service: ServiceConfig) -> Iterator[Path]:
     if service.http:
         yield from _folders(service.http.certificate, service.http.key)
-    yield from (Path(entry.command[0]) for entry in service.notify if entry.command)
 
 
 def _folders(*files: Path | None) -> Iterator[Path]:

@@ -9,6 +9,7 @@ from assent.cli.call import Call
 from assent.cli.joining.codes import TerminalCodes
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.joining.terms import accepts_terms
+from assent.cli.notify import offer_notifications
 from assent.cli.output import Output, words_table
 from cluster.errors import Waiting, one_line
 from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
@@ -66,7 +67,9 @@ class TerminalNewcomer(TerminalOwner, TerminalCodes):
 
 def enter(call: Call, invitation: MemberInvitation, options: EnterOptions) -> None:
     """Answer an invitation, and show the fingerprint that the other approvers ask for."""
-    _show(call.output, enter_cluster(invitation, options, TerminalNewcomer(call), call.output.report))
+    applicant = enter_cluster(invitation, options, TerminalNewcomer(call), call.output.report)
+    _show(call.output, applicant)
+    offer_notifications(call, applicant.datadir)
 
 
 def show_again(call: Call, datadir: DataDir) -> None:

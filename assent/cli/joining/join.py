@@ -14,6 +14,7 @@ from assent.cli.joining.entering import enter, show_again
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
+from assent.cli.notify import offer_notifications
 from assent.cli.options import kdf_memory_option
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
@@ -105,4 +106,6 @@ def join(
         enter(call, to_cluster, EnterOptions(call.datadir, call.network, socks, bind, kdf_memory, gateway))
         return
     options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory, listen, bind)
-    show_wallet(call.output, join_wallet(options, TerminalOwner(call), call.output.report))
+    wallet = join_wallet(options, TerminalOwner(call), call.output.report)
+    show_wallet(call.output, wallet)
+    offer_notifications(call, wallet.datadir)

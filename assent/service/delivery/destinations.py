@@ -13,6 +13,8 @@ from threading import Lock, Thread
 from assent._client.datadir.file_watch import FileWatch
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_id
+from assent._client.deliveries.channels import publish, run_command
+from assent._client.deliveries.posting import Poster
 from assent._client.deliveries.store import DeliveryStore, forget_other_subscriptions
 from assent._client.deliveries.subscriptions import Entry, Subscription, subscribe
 from assent._client.keeping import is_kept
@@ -21,9 +23,7 @@ from assent._client.settings.service_config import ServiceConfig, WebhookConfig
 from assent._client.store_gate import StoreGate
 from assent.events import Progress
 from assent.service.delivery.backlog import now_ms
-from assent.service.delivery.channels import publish, run_command
 from assent.service.delivery.notifier import Notifier
-from assent.service.delivery.posting import Poster
 from assent.service.delivery.webhook import WebhookSender
 from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir

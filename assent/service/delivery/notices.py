@@ -10,14 +10,14 @@ from typing import NamedTuple
 
 from assent._client.payment_state.event_log import EventPayment, EventType, WalletEvent
 from assent._client.signing.awaited_words import awaited_line
-from assent._client.signing.events import APPROVER_CODES, needs_owner
 from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
-from assent.service.delivery.posting import event_body
+from assent.service.delivery.event_body import event_body
 from assent.service.late_deposits import late_deposit_advice
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.records.payments import Role
 from cluster.protocol.wallets.leaf_locks import day
+from policy.judging.tags import APPROVER_CODES, needs_owner
 
 __all__ = [
     "Asking",
@@ -49,6 +49,11 @@ class Notice(NamedTuple):
     event: WalletEvent
     text: str
     needs_reply: bool
+
+    @property
+    def is_urgent(self) -> bool:
+        """True if somebody must act."""
+        return self.needs_reply
 
     def body(self) -> bytes:
         """Return the event and its text as JSON."""

@@ -6,6 +6,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable
 
+from assent._client.deliveries.posting import NotDelivered
 from assent._client.deliveries.store import DeliveryStore
 from assent._client.payment_state.event_log import EventType, WalletEvent
 from assent._client.payment_state.ledger import Ledger
@@ -24,7 +25,6 @@ from assent.service.delivery.notices import (
     request_notice,
     still_asking,
 )
-from assent.service.delivery.posting import NotDelivered
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Notifier"]

@@ -12,12 +12,13 @@ import base64
 import hmac
 import time
 
+from assent._client.deliveries.posting import NotDelivered, Poster
 from assent._client.deliveries.store import DeliveryStore, Postponed
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.settings.service_config import WebhookConfig
 from assent._client.store_gate import StoreGate
 from assent.service.delivery.backlog import READ_AHEAD, Backlog, Warn, now_ms
-from assent.service.delivery.posting import NotDelivered, Poster, event_body
+from assent.service.delivery.event_body import event_body
 
 __all__ = ["WebhookSender"]
 

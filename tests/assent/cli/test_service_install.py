@@ -143,7 +143,7 @@ def check_starts_and_stops(words: list[str], datadir: DataDir, env: dict[str, st
     ("kind", "scope", "has_file", "command"),
     [
         ("device", "--system", False, "run"),
-        ("node", "--user", False, "node run"),
+        ("node", "--user", False, "run"),
         ("coordinator", "--user", True, "coordinator run"),
         ("client", "--system", True, "service run"),
     ],

@@ -3,12 +3,14 @@
 import pytest
 from worlds.damage import altered
 from worlds.standbys import Computers
+from worlds.stored_clients import Faults
 
 from assent._client.settings.service_config import read_service_config, service_file
 from assent._client.tokens.tokens import TokenStore
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.takeover import take_over_client
 from assent.events import ignore
+from assent.service.writer_watch import WriterWatch
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.storage.files import write_private
 from cluster.process.party import unseal_seed
@@ -162,3 +164,21 @@ def test_a_limit_on_devices_says_when_a_recovery_would_lose_it(at):
     at("client", "store", "use", "store")
     at("client", "client", "allow", "reads")
     assert "after a recovery" not in at.said
+
+
+def test_a_standby_sees_the_writer_stop_and_blames_it_for_no_outage_of_the_store(at, monkeypatch):
+    at.with_standby()
+    watch = WriterWatch(ignore, at.client("office"), at.home.world.keys["client"])
+    faults = Faults().install(monkeypatch)
+
+    def sees(now_s):
+        watch.step(now_s)
+        return bool(watch.contact.trouble), watch.contact.is_writer_silent
+
+    assert [sees(0), sees(45), sees(60)] == [(False, None), (False, None), (False, True)]
+    at.index("client", "a")
+    assert sees(75) == (False, False)
+    faults.is_down = True
+    assert sees(90) == (True, None)
+    faults.is_down = False
+    assert [sees(900), sees(960)] == [(False, None), (False, True)]

@@ -13,11 +13,12 @@ from worlds.members import DAY_MS
 from worlds.nodes import OPEN, started
 
 from assent._client.members.news import member_news
+from assent._client.settings.service_config import NotifyConfig
 from assent._device.members.node_changes import refreshment, removal_of
+from assent._device.notifications.announcer import Announcer, _member_text
+from assent._device.notifications.state import Announced
 from assent.cli.member import commands
 from assent.cli.member.screens import members_text
-from assent.service.delivery.announcer import _member_text
-from assent.service.members import MemberFollower
 from cluster.admin import resharing_advice
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
@@ -58,18 +59,22 @@ def codes(world, name="node0"):
 
 def test_a_change_is_called_done_only_once_the_leaving_node_has_acknowledged():
     world, told = started(2, 4), []
-    follower = MemberFollower(print, None, None, SimpleNamespace(notify=[None]))
-    follower._send = lambda entry, notice: told.append(notice.text)
+    known = Announced(0)
+
+    def look(view):
+        Announcer(SimpleNamespace(entry=NotifyConfig(), has_amounts=True), known, 0).tell_members(view)
+        told[:] = [message.text for message in known.waiting if message.type == "resharing"]
+
     world.stop("node3")
     change = propose(world, removal_of(cluster_at(world), ["node3"]))
     assert (newest(world).stage, codes(world)) == ("approving", [])
     assert LIMIT in _member_text(shown(world).changes[0])
-    follower._notify(shown(world))
+    look(shown(world))
     world.vote(change, "node1")
     world.wait(15 * DAY_MS)
     world.settle(12_000)
     view = shown(world)
-    follower._notify(view)
+    look(view)
     assert (newest(world).stage, newest(world).unacknowledged) == ("counts", ("node3",))
     assert "destroy no old seed phrase" in advice(world) and not re.search(r"\bdone\b", members_text(view))
     assert (
@@ -82,7 +87,7 @@ def test_a_change_is_called_done_only_once_the_leaving_node_has_acknowledged():
     world.restart("node3")
     world.settle(20_000)
     for _ in range(2):
-        follower._notify(shown(world))
+        look(shown(world))
     assert (newest(world).stage, newest(world).share_epoch, codes(world)) == ("done", 2, [])
     assert "copy the new backup" in advice(world) and LIMIT not in members_text(shown(world))
     [wallet] = call(world, "node0", ListWallets()).wallets

@@ -15,8 +15,8 @@ from worlds.spends import payment
 from worlds.world import World
 
 from assent._device.monitoring.checks import _node_faults
+from assent._device.notifications.findings import alarm_conditions
 from assent.cli.status import _lines
-from assent.service.members import _alarm_notices
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import ClusterError, StateError
 from cluster.features.channels.feature import CHANNELS
@@ -66,7 +66,7 @@ def test_only_the_wallet_that_needs_a_missing_feature_waits_and_it_signs_after_a
     status = ask(world, "node0", {"do": "status"})
     assert [notice.code for notice in world.seats["node0"].told].count("restart-needed") == 1
     assert list(_node_faults(status)) == ["restart-needed"]
-    assert [notice.key[:2] for notice in _alarm_notices(status.heads.alarms)] == [("alarm", "restart-needed")]
+    assert [condition.message.data.code for condition in alarm_conditions(status, ())] == ["restart-needed"]
     assert any("RESTART NEEDED" in line and "extra" in line for line in _lines(status))
     restart(world, monkeypatch, (*NODE_FEATURES, dataclasses.replace(feature, load=lambda node: Part())))
     assert world.run(lambda: waiting.final is not None)

@@ -4,24 +4,21 @@
 from __future__ import annotations
 
 import json
-import sys
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from msgspec import to_builtins
 from worlds.audited_worlds import audit_of
 from worlds.control_sockets import answering
+from worlds.notified import Notified
 from worlds.oracles import DEEP, OracleWorld, chain_section, oracle_key, oracle_secret
 from worlds.prometheus import promtool, values_in
 
-from assent._client.settings.service_config import NotifyConfig
 from assent._device.monitoring import health, metrics_text
 from assent.cli.commands import run
 from assent.node import Node
-from assent.service import members
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.evidence import EvidenceHandler
 from cluster.admin.node_handler import NodeHandler
@@ -153,22 +150,12 @@ def test_missing_answers_are_a_fault_only_after_the_first_minutes(owner):
     assert "NOT FRESH for 3min (policy-chain-quorum)" in owner.types("status")
 
 
-def test_oracles_fall_silent_and_the_owner_is_told_once_each_time(informed, tmp_path, monkeypatch):
-    monkeypatch.setattr(members, "_ASK_ALARMS_EVERY_S", 0)
-    heard = tmp_path / "heard"
-    command = (sys.executable, "-c", f"open({str(heard)!r}, 'a').write(input() + chr(10))")
-    follower = members.MemberFollower(
-        print, informed.datadir, None, SimpleNamespace(notify=[NotifyConfig(command=command)])
-    )
-    monkeypatch.setattr(members, "node_beside", lambda _: informed.datadir)
-    heard.touch()
+def test_oracles_fall_silent_and_the_owner_is_told_once_each_time(informed):
+    notified = Notified(informed.datadir)
 
     def told():
         with informed.running():
-            follower.step()
-        return [
-            (body["type"], body["data"]["code"]) for body in map(json.loads, heard.read_text().splitlines())
-        ]
+            return [("alarm", code) for code in notified.alarms(after_s=600)]
 
     troubles, wallet = informed.world.troubles, informed.world.wallet.charter.name
     troubles["node0"] = "away"

@@ -4,7 +4,6 @@
 import json
 import os
 import re
-import sys
 from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,20 +18,19 @@ from worlds.channel_members import HOST
 from worlds.channel_returns import longer
 from worlds.channels import Cluster
 from worlds.control_sockets import answering
+from worlds.notified import Notified
 from worlds.oracle_members import SMALL, OracleCluster
 from worlds.prometheus import REPOSITORY, promtool, values_in
 
 from assent._client.backups.copies import _marker
 from assent._client.channels.health import health_of, without_host
 from assent._client.channels.totals import totals_of
-from assent._client.settings.service_config import NotifyConfig
 from assent._device.channels import checks as channel_checks
 from assent._device.checks import doctor
 from assent._device.monitoring import metrics_text
 from assent._device.problems import ProblemCode
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.service import members
 from assent.service.events import ChannelsChecked
 from assent.service.status import StatusBoard
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
@@ -159,19 +157,12 @@ def test_a_member_counts_who_is_left_while_the_host_is_dead(datadirs, capsys, tm
         run([*words, "--datadir", str(node.root)])
         return capsys.readouterr().out
 
-    heard = tmp_path / "heard"
-    command = (sys.executable, "-c", f"open({str(heard)!r}, 'a').write(input() + chr(10))")
-    follower = members.MemberFollower(
-        print, datadirs["client"], None, SimpleNamespace(notify=[NotifyConfig(command=command)])
-    )
-    monkeypatch.setattr(members, "_ASK_ALARMS_EVERY_S", 0)
-    monkeypatch.setattr(members, "node_beside", lambda _: node)
+    notified = Notified(node)
     with running(cluster, node):
         status, report, metrics = types("status"), json.loads(types("doctor", "--json")), metrics_text([node])
-        follower.step()
-        assert not heard.exists()
-        follower.step()
-        follower.step()
+        assert notified.alarms() == []
+        notified.look(after_s=30)
+        told = notified.alarms()
     assert "AT RISK: 2 of 4 members take part, and a forced close needs 3; start" in status
     assert {"channel-exits-stopped", "channel-host-away"} <= {problem["code"] for problem in report["found"]}
     values = values_in(metrics)
@@ -180,7 +171,6 @@ def test_a_member_counts_who_is_left_while_the_host_is_dead(datadirs, capsys, tm
         0,
     )
     assert values["channel_finding channel-exits-stopped critical channels"] == 1
-    told = [json.loads(line)["data"]["code"] for line in heard.read_text().splitlines()]
     assert told == ["channel-exits-stopped", "channel-host-away"]
     promtool("check", "metrics", given=metrics.decode())
 

@@ -15,7 +15,7 @@ from worlds.channels import Cluster
 from worlds.nested import fresh
 
 from assent._client.channels.health import health_of, without_host
-from assent.service import members
+from assent._device.notifications.findings import alarm_conditions
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.features.channels.admin.health import member_health
 from cluster.features.channels.protocol.host_requests import RecoverChannels
@@ -150,6 +150,9 @@ def test_an_output_that_the_peer_took_in_place_of_justice_is_told_as_a_loss():
     cluster.wait(lambda: not cluster.member("node0").membership.channels)
     assert (health(cluster).channels, found(health(cluster))["loss"]) == (0, "warning")
     assert [notice.code for notice in cluster.seats["node0"].told].count("channel-loss") == 1
+    cluster.restart("node0")
+    cluster.run(ms=10_000)
+    assert found(health(cluster))["loss"] == "warning"
     cluster.mine(1_008)
     cluster.run(ms=1_000)
     assert "loss" not in found(health(cluster))
@@ -201,13 +204,11 @@ def test_an_accepted_payment_is_a_loss_only_if_the_peer_takes_it_back(is_claimed
     assert ("loss" in found(health(cluster))) != is_claimed
 
 
-def test_the_service_tells_a_loss_although_no_channel_is_left():
+def test_the_notifier_tells_a_loss_although_no_channel_is_left():
     loss = ChannelHealth("ln", 2, 3, 0, findings=(ChannelFinding("channel-loss", "warning", "", ""),))
     status = SimpleNamespace(name="node0", channels=[SimpleNamespace(wallet="ln", health=loss)])
     status.heads = SimpleNamespace(alarms=())
-    follower = members.MemberFollower(print, None, None, SimpleNamespace(notify=[]))
-    told = [notice.about.code for _ in range(2) for notice in follower._lasting_findings(status)]
-    assert told == ["channel-loss"]
+    assert [condition.message.data.code for condition in alarm_conditions(status, ())] == ["channel-loss"]
 
 
 @MORE

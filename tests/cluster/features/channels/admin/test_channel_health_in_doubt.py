@@ -1,6 +1,5 @@
 """Monitoring stays loud while coins are at risk and its own knowledge is partial or old, and quiet about dust."""
 
-from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -15,8 +14,9 @@ from worlds.nested import fresh
 
 from assent._client.channels.health import health_of, without_host
 from assent._device.channels.checks import channel_problems
+from assent._device.notifications.findings import alarm_conditions
 from assent.events import ignore
-from assent.service import channels, members, status
+from assent.service import channels, status
 from assent.service.events import ChannelsChecked
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.errors import PeerError
@@ -179,33 +179,16 @@ def test_a_service_that_never_reaches_the_host_says_so(clock, monkeypatch, tmp_p
         assert list(map(found, board.channels())) == expected
 
 
-def told_beside(monkeypatch, node_status, shown=lambda node: None):
-    """Return the codes that a service whose host is away tells, beside a node that answers like this."""
-    told = []
-    follower = members.MemberFollower(print, None, None, SimpleNamespace(notify=[None]), lambda: [AWAY])
-    monkeypatch.setattr(follower, "_send", lambda entry, notice: told.append(notice.about.code))
-    monkeypatch.setattr(members, "_ASK_ALARMS_EVERY_S", 0)
-    monkeypatch.setattr(members, "node_beside", lambda _: SimpleNamespace(control_socket=None))
-    monkeypatch.setattr(members, "process_at", lambda _: 1)
-    monkeypatch.setattr(members, "known_members", shown)
-    monkeypatch.setattr(follower, "_copy_links", lambda node, shown: None)
-    monkeypatch.setattr(follower, "_notify", lambda shown: None)
-    monkeypatch.setattr(follower, "_announce", lambda node, shown: None)
-    monkeypatch.setattr(members, "Node", lambda _: SimpleNamespace(status=node_status))
-    for _ in range(3):
-        with suppress(PeerError):
-            follower.step()
-    return told
+def told_beside(node):
+    """Return the codes that are told of a service whose host is away, beside a node with this status."""
+    return [condition.message.data.code for condition in alarm_conditions(node, [AWAY])]
 
 
-def test_a_node_that_hangs_does_not_silence_the_service_beside_it(monkeypatch):
-    def hang(*_):
-        raise PeerError("the process does not answer")
-
-    assert told_beside(monkeypatch, hang, hang) == ["channel-host-away"]
+def test_a_node_that_hangs_does_not_silence_the_service_beside_it():
+    assert told_beside(None) == ["channel-host-away"]
 
 
-def test_a_node_that_knows_no_channel_does_not_silence_the_service_beside_it(monkeypatch):
+def test_a_node_that_knows_no_channel_does_not_silence_the_service_beside_it():
     member = SimpleNamespace(wallet="ln", health=with_findings(replace(AWAY, channels=0)))
     node = SimpleNamespace(name="left", heads=SimpleNamespace(alarms=()), channels=[member])
-    assert told_beside(monkeypatch, lambda: node) == ["channel-host-away"]
+    assert told_beside(node) == ["channel-host-away"]

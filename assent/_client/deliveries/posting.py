@@ -5,12 +5,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
-from functools import partial
 
-from msgspec import json
-
-from assent._client.payment_state.event_log import WalletEvent
 from assent._client.settings.service_config import Url
 from chain.connector import Connector
 from cluster.errors import PeerError
@@ -20,15 +15,16 @@ from cluster.io.state_store.protocol import StoreUnavailable
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 
-__all__ = ["NotDelivered", "Poster", "event_body"]
+__all__ = ["NotConfirmed", "NotDelivered", "Poster"]
 
 _TIMEOUT_S = 15.0
 _MAX_REPLY_BYTES = 64 * 1024
 
+_ABOUT_THE_EVENT = (400, 413, 422, 504)
+"""The statuses that refuse only this event, or leave its fate open. Any other failure would be the same for all."""
+
 _IDLE_S = 4.0
 """Common servers close a connection that has been idle for five seconds."""
-
-_UNIX_EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 class NotDelivered(PeerError):
@@ -37,10 +33,8 @@ class NotDelivered(PeerError):
     code = "not-delivered"
 
 
-def event_body(event: WalletEvent, **more: str) -> bytes:
-    """Return an event as the JSON payload of Standard Webhooks, with any further fields."""
-    timestamp = _UNIX_EPOCH + timedelta(milliseconds=event.time_ms)
-    return json.encode({"type": event.type, "timestamp": timestamp, "data": event, **more})
+class NotConfirmed(NotDelivered):
+    """A destination has had an event, and has refused it or not answered. It may have passed the event on."""
 
 
 class Poster:
@@ -51,6 +45,7 @@ class Poster:
         self._address = Address(url.is_tls, url.host, url.port, path="")
         self._connection: HttpConnection | None = None
         self._connector, self._used_at = Connector(), 0.0
+        self._has_connected = False
 
     def post(self, body: bytes, headers: Mapping[str, str]) -> None:
         """Send a request. Raise NotDelivered unless a short 2xx reply arrives in time."""
@@ -58,12 +53,14 @@ class Poster:
         try:
             status, _ = connection.post(self._url.target, body, all_headers, _MAX_REPLY_BYTES)
         except StoreUnavailable as error:
-            raise NotDelivered(str(error).removeprefix(f"{self._address.url}: ")) from None
+            failure = NotConfirmed if self._has_connected else NotDelivered
+            raise failure(str(error).removeprefix(f"{self._address.url}: ")) from None
         self._used_at = time.monotonic()
         if 300 <= status < 400:
-            raise NotDelivered(f"the reply is a redirect ({status}); put the final URL in service.yaml")
+            raise NotDelivered(f"the reply is a redirect ({status}); use the final URL instead")
         if not 200 <= status < 300:
-            raise NotDelivered(f"the reply has status {status}")
+            failure = NotConfirmed if status in _ABOUT_THE_EVENT else NotDelivered
+            raise failure(f"the reply has status {status}")
 
     def close(self) -> None:
         """Close the connection, if it is open."""
@@ -78,14 +75,13 @@ class Poster:
         connector = Connector(read_config(self._datadir).socks)
         if self._connection is None or connector != self._connector:
             timeout_s, self._connector = connector.timeout_s(self._url.host, _TIMEOUT_S), connector
-            self._connection = HttpConnection(
-                self._address, timeout_s=timeout_s, connect=partial(_connect, connector)
-            )
+            self._connection = HttpConnection(self._address, timeout_s=timeout_s, connect=self._connect)
         return self._connection
 
-
-def _connect(connector: Connector, host: str, port: int, timeout_s: float) -> socket.socket:
-    connection = connector.connect(host, port, timeout_s)
-    # Otherwise each body waits until the server acknowledges the headers, which it delays by 40 ms.
-    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return connection
+    def _connect(self, host: str, port: int, timeout_s: float) -> socket.socket:
+        self._has_connected = False
+        connection = self._connector.connect(host, port, timeout_s)
+        # Otherwise each body waits until the server acknowledges the headers, which it delays by 40 ms.
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._has_connected = True
+        return connection

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Protocol
 
-from assent.service.delivery.posting import NotDelivered, Poster
+from assent._client.deliveries.posting import NotConfirmed, NotDelivered, Poster
 
-__all__ = ["publish", "run_command"]
+__all__ = ["Notice", "publish", "run_command"]
 
 _COMMAND_S = 30.0
 
@@ -22,6 +22,7 @@ _ENVIRONMENT = (
     "LANG",
     "TZ",
     "DISPLAY",
+    "WAYLAND_DISPLAY",
     "XDG_RUNTIME_DIR",
     "DBUS_SESSION_BUS_ADDRESS",
 )
@@ -39,6 +40,10 @@ class Notice(Protocol):
     def needs_reply(self) -> bool:
         """True if somebody is asked to approve or refuse."""
 
+    @property
+    def is_urgent(self) -> bool:
+        """True if somebody should act soon."""
+
     def body(self) -> bytes:
         """Return the JSON, which includes the line."""
 
@@ -48,7 +53,7 @@ def publish(poster: Poster, token: str, notice: Notice) -> None:
     headers = {
         "Content-Type": "text/plain; charset=utf-8",
         "Title": "Assent: approval needed" if notice.needs_reply else "Assent",
-        "Priority": "high" if notice.needs_reply else "default",
+        "Priority": "high" if notice.is_urgent else "default",
     }
     poster.post(notice.text.encode(), headers | ({"Authorization": f"Bearer {token}"} if token else {}))
 
@@ -73,6 +78,6 @@ def run_command(command: Sequence[str], notice: Notice) -> None:
         except subprocess.TimeoutExpired:
             with suppress(OSError):
                 os.killpg(process.pid, signal.SIGKILL)
-            raise NotDelivered(f"the command was killed after {_COMMAND_S:g} s") from None
+            raise NotConfirmed(f"the command was killed after {_COMMAND_S:g} s") from None
     if process.returncode:
-        raise NotDelivered(f"the command exited with code {process.returncode}")
+        raise NotConfirmed(f"the command exited with code {process.returncode}")

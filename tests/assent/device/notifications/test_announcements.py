@@ -1,8 +1,11 @@
-"""Whatever has a time to object sends one message through `notify`, also across a restart of the service."""
+# tier: ci
+"""Whatever has a time to object sends one message, also across a restart of the notifier."""
 
 from __future__ import annotations
 
 import json
+import os
+from unittest.mock import patch
 
 import pytest
 from msgspec import to_builtins
@@ -12,15 +15,20 @@ from worlds.proof_texts import part
 from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld, address
 
-from assent._client.deliveries.announced import Told, read_announced, store_announced
+from assent._client.deliveries.posting import NotDelivered
 from assent._client.deliveries.subscriptions import subscribe
-from assent._client.settings.service_config import parse_service_config
-from assent.service.delivery.announcer import Announcer, Outlook
-from assent.service.delivery.posting import NotDelivered
+from assent._client.settings.service_config import read_service_config, service_file
+from assent._device.notifications import notifier, outbox, settings
+from assent._device.notifications.presence import notify_file, state_file
+from assent._device.notifications.state import Told, read_state
 from cluster.admin import news
 from cluster.admin.news_requests import GetNews
-from cluster.errors import ConfigError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.process.config import Config, write_config
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.sources import UnrequestedSpend
+from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 from taproot import Network, address_to_script
 
@@ -29,20 +37,40 @@ COMMAND = "{command: [/bin/true]}"
 
 
 class Service:
-    """The wallet service beside node0. Each look is made by a new process."""
+    """The notifier beside node0. Each look is made by a new process. `file` is notify.yaml or service.yaml."""
 
-    def __init__(self, world, directory, *entries):
-        self.world, self.directory = world, directory
-        self.config = parse_service_config(f"notify: [{', '.join(entries or [COMMAND])}]", "")
+    def __init__(self, world, directory, *entries, client="", file="notify.yaml"):
+        self.world, self.home = world, DataDir(directory, "regtest")
+        self.client = self.home.beside("client")
+        for datadir, role, name in [(self.home, "node", "node0"), (self.client, "client", client)][
+            : 1 + bool(client)
+        ]:
+            datadir.create()
+            write_private(datadir.config_file, write_config(Config(role, name, "regtest")))
+        path = notify_file(self.home) if file == "notify.yaml" else service_file(self.client)
+        write_private(path, f"notify: [{', '.join(entries or [COMMAND])}]".encode())
+        os.utime(path, ns=(world.now.wall_ms * 10**6,) * 2)
         self.troubles, self.sent, self.accepts = [], [], lambda entry: True
-        subscribe(directory, self.config, world.now.wall_ms)
         self.at_start = self.look()
 
-    def look(self, *, missing=(), heard=()) -> list[str]:
+    def look(self) -> list[str]:
         """Return the types of the messages that are sent now. `sent` has their bodies."""
         self.sent, now_ms = [], self.world.now.wall_ms
-        announcer = Announcer(self.troubles.append, self.directory, self.config.notify, self._send, now_ms)
-        announcer.step(Outlook(self._news, shown(self.world), missing, heard, now_ms))
+        with (
+            patch.object(notifier, "_ask", self._ask),
+            patch.object(notifier, "_PARTS_PER_STEP", 10_000),
+            patch.object(notifier.Notifier, "_tell_status"),
+            patch.object(notifier, "Thread"),
+            patch.object(settings, "_now_ms", lambda: now_ms),
+            patch.object(outbox, "run_command", lambda command, notice: self._send(True, notice)),
+            patch.object(outbox, "publish", lambda poster, token, notice: self._send(False, notice)),
+        ):
+            running = notifier.Notifier(self.troubles.append, self.home)
+            running.step(0.0, now_ms)
+            for served in running._served.values():
+                sender = running._outbox(served)
+                while sender.step(now_ms):
+                    pass
         return [body["type"] for body in self.sent]
 
     def once(self) -> list[str]:
@@ -52,13 +80,15 @@ class Service:
         self.sent = sent
         return types
 
-    def _send(self, entry, message):
-        if not self.accepts(entry):
+    def _send(self, is_command, notice):
+        if not self.accepts(is_command):
             raise NotDelivered("it is down")
-        self.sent.append(json.loads(message.body()))
+        self.sent.append(json.loads(notice.body()))
 
-    def _news(self, first, mark):
-        disk, request = self.world.seats["node0"].disk, GetNews.from_json(GetNews(first, mark).to_json())
+    def _ask(self, node, request):
+        if not isinstance(request, GetNews):
+            return shown(self.world)
+        disk, request = self.world.seats["node0"].disk, GetNews.from_json(request.to_json())
         reply = news.news_at(self.world.node("node0"), lambda first: disk[first:], request, self.world.now)
         return request.parse_reply(to_builtins(reply))
 
@@ -175,12 +205,12 @@ def test_a_new_entry_gets_what_is_open_and_no_history(world, tmp_path):
 
 
 def test_an_entry_that_fails_loses_nothing_and_holds_up_no_other(world, tmp_path):
-    service = Service(world, tmp_path, "{ntfy: 'https://ntfy.example/t', amounts: false}", COMMAND)
+    service = Service(world, tmp_path, "{ntfy: 'https://ntfy.example/t', amounts: true}", COMMAND)
     world.suspend("ivy", "node0")
     world.propose_payee("ann")
-    service.accepts = lambda entry: entry.ntfy is None
+    service.accepts = lambda is_command: is_command
     assert service.look() == ["suspension", "proposal"]
-    assert [trouble.subject for trouble in service.troubles] == ["notify 1"]
+    assert [trouble.subject for trouble in service.troubles] == ["notifying ntfy at ntfy.example"]
     service.accepts = lambda entry: True
     assert service.once() == ["suspension", "proposal"]
     assert ACME not in service.sent[1]["text"]
@@ -197,7 +227,7 @@ def test_a_log_that_was_replaced_is_read_again_without_repeats(world, service):
     world.suspend("ivy", "node0")
     assert service.once() == ["suspension"]
     world.suspend("ben", "node0")
-    file = service.directory / "announced.json"
+    file = state_file(service.home)
     stored = json.loads(file.read_text())
     for known in stored.values():
         known["first"], known["mark"] = len(world.seats["node0"].disk), "of another log"
@@ -209,7 +239,7 @@ def test_a_log_that_was_replaced_is_read_again_without_repeats(world, service):
 def test_a_damaged_file_repeats_the_last_day_and_silences_nothing(world, service, data, mode):
     world.suspend("ivy", "node0")
     assert service.once() == ["suspension"]
-    file = service.directory / "announced.json"
+    file = state_file(service.home)
     file.write_bytes(data)
     file.chmod(mode)
     world.propose_payee("ann")
@@ -220,10 +250,10 @@ def test_a_damaged_file_repeats_the_last_day_and_silences_nothing(world, service
 def test_the_memory_of_many_messages_outlasts_a_restart(world, service):
     world.suspend("ivy", "node0")
     assert service.once() == ["suspension"]
-    stored = read_announced(service.directory)
+    stored = read_state(service.home)
     for known in stored.values():
         known.told |= {f"payment-delayed {n:064x}": Told(world.now.wall_ms) for n in range(12_000)}
-    store_announced(service.directory, stored)
+    write_private(state_file(service.home), json.dumps(to_builtins(stored)).encode())
     assert service.look() == [] and not service.troubles
 
 
@@ -238,19 +268,80 @@ def test_a_payment_that_only_waits_for_a_delay_is_announced(tmp_path):
     assert service.once() == ["payment-delayed"]
 
 
-def test_a_missing_node_is_announced_once_until_it_is_heard_again(service):
-    assert service.look(missing=["node1", "spare"]) == ["node-missing"]
-    assert service.sent[0]["data"] == {"node": "node1"}
-    assert service.look() == service.look(missing=["node1"]) == service.look(heard=["node1"]) == []
-    assert service.look(missing=["node1"]) == ["node-missing"]
+def asks(world):
+    world.request(world.wallet, payment(world.wallet, script=address_to_script(ACME, Network.REGTEST)))
+    world.settle(8_000)
+    [ticket] = world.node("node0").signing.tickets.listed(world.now.wall_ms)
+    return ticket
 
 
-def test_often_off_names_the_nodes_whose_silence_is_no_news(world, tmp_path):
-    service = Service(world, tmp_path, "{command: [/bin/true], often_off: [node1]}")
-    service.look(missing=["node1", "spare"])
-    assert [body["data"]["node"] for body in service.sent] == ["spare"]
-    with pytest.raises(ConfigError):
-        parse_service_config("notify: [{command: [/bin/true], often_off: node1}]", "")
+def test_a_request_for_the_owner_is_told_after_a_moment_and_again_before_it_expires(tmp_path):
+    asking = COMPANY.partition("\ntests:")[0].replace("{ask: {people: {treasurer: 2}}}", "ask")
+    world = SupplierWorld(asking)
+    service = Service(world, tmp_path)
+    ticket = asks(world)
+    assert service.look() == []
+    world.settle(10_000)
+    assert service.once() == ["approval-needed"]
+    assert f"assent approve {ticket.request_id.hex()[:16]}" in service.sent[0]["text"]
+    world.wait((ticket.expires_at_ms - world.now.wall_ms) * 4 // 5)
+    assert service.once() == ["request-expiring"]
+
+
+@pytest.mark.parametrize(
+    ("is_beside", "file", "told"),
+    [(True, "notify.yaml", ["approvers-needed"]), (True, "service.yaml", []), (False, "notify.yaml", [])],
+)
+def test_one_machine_tells_of_a_wait_for_treasurers_and_all_of_its_end(
+    world, tmp_path, is_beside, file, told
+):
+    ticket = asks(world)
+    client = world.node("node0").roster.name_of(ticket.subject.client) if is_beside else ""
+    world.settle(10_000)
+    service = Service(world, tmp_path, client=client, file=file)
+    assert service.at_start == told
+    world.wait((ticket.expires_at_ms - world.now.wall_ms) * 4 // 5)
+    assert service.once() == ["request-expiring"]
+
+
+def test_every_hour_with_an_unrequested_spend_is_an_alarm(world, service):
+    def sees(txid):
+        spend = UnrequestedSpend(world.now.wall_ms, txid * 32, 0, 123_456, 0, (), (), 1)
+        world.seats["node0"].disk.append(note(spend, world.wallet.wallet_id))
+
+    sees(b"a")
+    sees(b"b")
+    assert service.once() == ["alarm"]
+    assert service.sent[0]["data"]["code"] == "spent-unheard" and "123" not in service.sent[0]["text"]
+    world.advance(HOUR_MS)
+    sees(b"c")
+    assert service.once() == ["alarm"]
+
+
+def test_what_the_wallet_service_of_0_15_has_told_is_not_repeated(world, tmp_path):
+    service = Service(world, tmp_path, client="till", file="service.yaml")
+    payee_id = world.propose_payee("ann").hex()
+    world.suspend("ivy", "node0")
+    [entry] = subscribe(service.client.path, read_service_config(service.client), 0)
+    old = {
+        entry.id: {"since_ms": 0, "first": 0, "mark": "", "told": {f"proposal {payee_id}": {"at_ms": 2**45}}}
+    }
+    write_private(service.client.path / "announced.json", json.dumps(old).encode())
+    state_file(service.home).unlink()
+    assert service.once() == ["suspension"]
+
+
+def test_a_file_with_a_fault_loses_no_waiting_message(world, service):
+    service.accepts = lambda is_command: False
+    world.suspend("ivy", "node0")
+    service.look()
+    file = notify_file(service.home)
+    good = file.read_bytes()
+    file.write_bytes(b"notify: [")
+    service.accepts = lambda is_command: True
+    assert service.look() == []
+    file.write_bytes(good)
+    assert service.once() == ["suspension"]
 
 
 def test_a_removal_and_a_change_of_amounts_each_send_a_message(world, service):
