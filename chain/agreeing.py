@@ -5,7 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from chain.headed import double_sha256
-from chain.source import ChainFault, ChainTx, Disagreement, MerkleProof, NoEvidence, NotTaken, Source, Tip
+from chain.source import (
+    ChainFault,
+    ChainTx,
+    Disagreement,
+    MerkleProof,
+    NoEvidence,
+    NotTaken,
+    Sender,
+    Source,
+    Tip,
+)
 from taproot import OutPoint
 
 _MOST_OFFERS = 20
@@ -165,45 +175,14 @@ class CrossChecked:
         """Return (height, txid) of every confirmed transaction that any backend lists for the queried scripts."""
         return {entry for source in self._sources for entry in source.indexed()}
 
-    def send(self, raw: bytes) -> None:
-        """Broadcast through every backend, and succeed if any accepts. Raise NotTaken only if all of them reject."""
-        self._through_all(lambda source: source.send(raw))
-
-    def offer(self, raw: bytes) -> None:
-        """Rebroadcast quickly through every backend, with the same result as `send`."""
-        self._through_all(lambda source: source.offer(raw))
+    def sender(self, *, is_urgent: bool) -> Sender:
+        """Return what broadcasts through every backend."""
+        return _AllSenders([source.sender(is_urgent=is_urgent) for source in self._sources])
 
     @property
     def offers_at_once(self) -> int:
         """More than one if any backend gains by that."""
         return min(_MOST_OFFERS, max(source.offers_at_once for source in self._sources))
-
-    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
-        """Offer transactions to every backend, and judge each one as `send` does."""
-        results = [source.offer_many(raws) for source in self._sources]
-        return [self._common_fault(list(filter(None, faults))) for faults in zip(*results, strict=True)]
-
-    def offer_package(self, parent: bytes, child: bytes) -> None:
-        """Offer a package to every backend, with the same result as `send`."""
-        self._through_all(lambda source: source.offer_package(parent, child))
-
-    def _through_all(self, broadcast: Callable[[Source], None]) -> None:
-        faults = []
-        for source in self._sources:
-            try:
-                broadcast(source)
-            except ChainFault as fault:
-                faults.append(fault)
-        if (common := self._common_fault(faults)) is not None:
-            raise common
-
-    def _common_fault(self, faults: Sequence[ChainFault]) -> ChainFault | None:
-        if len(faults) < len(self._sources):
-            return None
-        if all(isinstance(fault, NotTaken) for fault in faults):
-            return faults[0]
-        was_handed_over = any(isinstance(fault, NoEvidence | NotTaken) for fault in faults)
-        return (NoEvidence if was_handed_over else ChainFault)("; ".join(map(str, faults)))
 
     def rate(self) -> float:
         """Return the first backend's fee rate estimate (sat/vB)."""
@@ -221,3 +200,43 @@ class CrossChecked:
         """Close every backend."""
         for source in self._sources:
             source.close()
+
+
+class _AllSenders:
+    def __init__(self, senders: Sequence[Sender]) -> None:
+        self._senders = senders
+
+    def send(self, raw: bytes) -> None:
+        """Broadcast through every backend, and succeed if any accepts. Raise NotTaken only if all of them reject."""
+        self._through_all(lambda sender: sender.send(raw))
+
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast quickly through every backend, with the same result as `send`."""
+        self._through_all(lambda sender: sender.offer(raw))
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions to every backend, and judge each one as `send` does."""
+        results = [sender.offer_many(raws) for sender in self._senders]
+        return [self._common_fault(list(filter(None, faults))) for faults in zip(*results, strict=True)]
+
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Offer a package to every backend, with the same result as `send`."""
+        self._through_all(lambda sender: sender.offer_package(parent, child))
+
+    def _through_all(self, broadcast: Callable[[Sender], None]) -> None:
+        faults = []
+        for sender in self._senders:
+            try:
+                broadcast(sender)
+            except ChainFault as fault:
+                faults.append(fault)
+        if (common := self._common_fault(faults)) is not None:
+            raise common
+
+    def _common_fault(self, faults: Sequence[ChainFault]) -> ChainFault | None:
+        if len(faults) < len(self._senders):
+            return None
+        if all(isinstance(fault, NotTaken) for fault in faults):
+            return faults[0]
+        was_handed_over = any(isinstance(fault, NoEvidence | NotTaken) for fault in faults)
+        return (NoEvidence if was_handed_over else ChainFault)("; ".join(map(str, faults)))

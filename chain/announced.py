@@ -15,7 +15,8 @@ from btclib.tx import Tx
 
 from chain.connection import Address, PeerConnection, parsing_reply
 from chain.connector import Connector
-from chain.source import ChainFault, ChainTx
+from chain.dialing import Dialer, Fallback
+from chain.source import SILENT, ChainFault, ChainTx
 from taproot import Network
 
 _WAIT_S = 30.0
@@ -30,16 +31,16 @@ class Announcements:
     def __init__(self, network: Network, addresses: Iterable[Address], connector: Connector) -> None:
         """Connect to the first node that relays transactions. Raise ChainFault if there is none."""
         fault = ChainFault("found no Bitcoin node")
-        for host, port in addresses:
-            try:
-                self._connection = PeerConnection(host, port, network, relay=True, connector=connector)
-            except ChainFault as error:
-                fault = error
-                continue
-            if not self._connection.takes_no_transactions:
+        # Everything is fetched, so a connection in the clear shows nothing about the wallet.
+        for _, peer in Dialer(network, connector, SILENT).dial(addresses, Fallback.AT_ONCE, relay=True):
+            if isinstance(peer, ChainFault):
+                fault = peer
+            elif peer.takes_no_transactions:
+                fault = ChainFault(peer.takes_no_transactions)
+                peer.close()
+            else:
+                self._connection: PeerConnection = peer
                 return
-            fault = ChainFault(self._connection.takes_no_transactions)
-            self._connection.close()
         raise fault
 
     def poll(self) -> Iterator[ChainTx]:

@@ -16,8 +16,9 @@ from dataclasses import dataclass
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Message, NotFound, Reject, TxPayload
 from btclib.tx import Tx
 
-from chain.connection import Address, PeerConnection, parsing_reply
-from chain.source import ChainFault, NoEvidence, NotTaken, Reporter
+from chain.connection import PeerConnection, parsing_reply
+from chain.dialing import NotEncrypted
+from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter
 
 EVIDENCE_WAIT_S = 30.0
 REPEAT_WAIT_S = 2.0
@@ -151,10 +152,37 @@ class _Relay:
         return f"{peer.where} did not have it in time{filter_note}"
 
 
-def broadcast(
+@dataclass(frozen=True, slots=True)
+class PeerSender:
+    """A `chain.source.Sender` over P2P. `dial` yields new connections with relay on."""
+
+    dial: Callable[[], Iterable[PeerConnection | ChainFault]]
+    reporter: Reporter
+
+    def send(self, raw: bytes) -> None:
+        """Broadcast a transaction, and wait for evidence."""
+        [fault] = _broadcast([raw], self.dial(), self.reporter)
+        if fault is not None:
+            raise fault
+
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast a transaction to the peers that lack it, and wait briefly for evidence."""
+        [fault] = self.offer_many([raw])
+        if fault is not None:
+            raise fault
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions over one connection to each peer, and wait once for the evidence of all."""
+        return _broadcast(raws, self.dial(), SILENT, is_repeat=True)
+
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Raise NotTaken, because P2P has no message for a package."""
+        raise NotTaken("a Bitcoin peer takes no packages")
+
+
+def _broadcast(
     raws: Sequence[bytes],
-    addresses: Iterable[Address],
-    connect: Callable[[Address], PeerConnection],
+    peers: Iterable[PeerConnection | ChainFault],
     reporter: Reporter,
     *,
     is_repeat: bool = False,
@@ -173,17 +201,19 @@ def broadcast(
     skipped: list[str] = []
     handshake_s = 0.0
     with ExitStack() as stack:
-        for address in addresses:
-            began = time.monotonic()
-            try:
-                peer = stack.enter_context(closing(connect(address)))
-            except ChainFault as fault:
-                skipped.append(str(fault))
+        for peer in peers:
+            if isinstance(peer, NotEncrypted) and not relays:
+                return [peer] * len(raws)
+            if isinstance(peer, NotEncrypted):
+                break
+            if isinstance(peer, ChainFault):
+                skipped.append(str(peer))
                 continue
+            stack.enter_context(closing(peer))
             if peer.takes_no_transactions:  # Bitcoin Core would disconnect us for sending one
                 skipped.append(peer.takes_no_transactions)
                 continue
-            handshake_s = max(handshake_s, time.monotonic() - began)
+            handshake_s = max(handshake_s, peer.handshake_s)
             relays.append(_Relay(peer, dict(parsed), asks_first=is_repeat))
             if len(relays) == _PEERS:
                 break

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from btclib.exceptions import BTClibException, IncompleteMessageError
+from btclib.exceptions import BTClibException
 from btclib.p2p import (
     FeeFilter,
     Message,
@@ -19,19 +19,21 @@ from btclib.p2p import (
     ServiceFlags,
     Verack,
     Version,
-    magic_from_network,
 )
 
-from chain.connector import DIRECT, Connector, join_address
+from chain.connector import DIRECT, Connector, is_exposed, join_address
 from chain.source import ChainFault
+from chain.transport import Transport
 from taproot import Network
 
 PORTS = {Network.MAINNET: 8333, Network.TESTNET4: 48333, Network.SIGNET: 38333, Network.REGTEST: 18444}
 
 Address = tuple[str, int]
 
-_HEADER_BYTES = 24
 _CONNECT_S = 5.0
+
+_USER_AGENT = b"/pynode:0.0.1/"
+"""The constant that Bitcoin Core's private broadcast and other programs share, so that it names none of them."""
 
 _SYNCING_FILTER_KVB = 9_000_000
 """A `feefilter` this high (sat/kvB) means initial block download, in which Bitcoin Core sends about 9,171 sat/vB."""
@@ -39,6 +41,10 @@ _SYNCING_FILTER_KVB = 9_000_000
 
 class ConnectionLost(ChainFault):
     """The connection was closed or timed out, so a new one to the same peer may work."""
+
+
+class HandshakeFailed(ChainFault):
+    """The peer accepted the TCP connection, but did not complete the handshake."""
 
 
 @contextmanager
@@ -76,6 +82,7 @@ class PeerConnection:
         host: str,
         port: int,
         network: Network,
+        transport: Transport,
         *,
         relay: bool = False,
         wait_s: float = 10.0,
@@ -86,33 +93,59 @@ class PeerConnection:
         self.fee_filter_kvb = 0
         self.has_announced = False
         """Set by each `inv`, even if it is skipped. Without `relay`, a node announces only blocks."""
-        self._magic = magic_from_network(network.value)
-        self._buffer, self._needed = bytearray(), _HEADER_BYTES
+        self.opened_s = time.monotonic()
+        self._transport = transport
+        self._buffer = bytearray()
+        connect_s = connector.timeout_s(host, _CONNECT_S)
         try:
-            self._socket = connector.connect(host, port, connector.timeout_s(host, _CONNECT_S))
+            self._socket = connector.connect(host, port, connect_s)
             # Several short messages in a row would otherwise each wait 40 ms for an acknowledgement.
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except OSError as error:
             raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
         try:
+            self._open_transport(min(connect_s, self.wait_s))
             self._version = self._handshake(relay)
         except ChainFault as fault:
             self.close()
-            raise ChainFault(f"{fault} (is it a Bitcoin node on {network.value}?)") from None
+            raise HandshakeFailed(f"{fault} (is it a Bitcoin node on {network.value}?)") from None
+        self.handshake_s = time.monotonic() - self.opened_s
+
+    def _open_transport(self, wait_s: float) -> None:
+        self._write(self._transport.greeting())
+        answer = self._read(self._transport.answer, time.monotonic() + wait_s)
+        if answer is None:
+            raise self._lost("no answer in time")
+        self._write(answer)
 
     def _handshake(self, relay: bool) -> Version:
         # Without NODE_WITNESS btcd reads our transactions as ones without witnesses, and drops them.
+        # The time, the height and both addresses stay zero, since they would tell this machine from others.
         ours = Version(
-            timestamp=int(time.time()),
             nonce=secrets.randbits(64),
             services=ServiceFlags.NODE_WITNESS,
-            user_agent=b"/assent/",
+            user_agent=_USER_AGENT,
             relay=relay,
         )
         theirs = self.ask(ours, "version", Version.parse)
         self.send(Verack())
         self.receive("verack")
         return theirs
+
+    @property
+    def is_encrypted(self) -> bool:
+        """True if the connection uses BIP 324."""
+        return self._transport.is_encrypted
+
+    @property
+    def is_readable(self) -> bool:
+        """True if others can read the connection on its way."""
+        return not self.is_encrypted and is_exposed(self.address[0])
+
+    @property
+    def offers_encryption(self) -> bool:
+        """True if the peer says that it speaks BIP 324."""
+        return bool(self._version.services & ServiceFlags.NODE_P2P_V2)
 
     @property
     def has_filters(self) -> bool:
@@ -149,16 +182,19 @@ class PeerConnection:
 
     def send(self, payload: Payload) -> None:
         """Send one message."""
+        self._write(self._transport.encode(payload.to_message(self._transport.magic)))
+
+    def _write(self, data: bytes) -> None:
         try:
             self._socket.settimeout(self.wait_s)
-            self._socket.sendall(payload.to_message(self._magic).serialize())
+            self._socket.sendall(data)
         except OSError as error:
             raise self._lost(f"connection lost ({error.strerror or error})") from None
 
     def poll(self, *commands: str, wait_s: float) -> Message | None:
         """Return the next message whose type is in `commands`, skipping other types. Return None after `wait_s`."""
         end = time.monotonic() + wait_s
-        while (message := self._receive(end)) is not None:
+        while (message := self._read(self._transport.decode, end)) is not None:
             with parsing_reply(self.where):
                 if message.command == "ping":
                     self.send(Pong(Ping.parse(message.payload).nonce))
@@ -183,14 +219,15 @@ class PeerConnection:
         with parsing_reply(self.where):
             return parse(message.payload)
 
-    def _receive(self, end: float) -> Message | None:
-        """Read one message, or return None at the deadline `end`. A partly received message stays in the buffer."""
+    def _read[Part](self, take: Callable[[bytearray], Part | None], end: float) -> Part | None:
+        """Receive until `take` finds its part in the buffer, or return None at the deadline `end`."""
         while (left_s := end - time.monotonic()) > 0:
-            if len(self._buffer) == self._needed and (message := self._parse()) is not None:
-                return message
+            with parsing_reply(self.where):
+                if (part := take(self._buffer)) is not None:
+                    return part
             try:
                 self._socket.settimeout(left_s)
-                data = self._socket.recv(min(self._needed - len(self._buffer), 1 << 18))
+                data = self._socket.recv(1 << 18)
             except TimeoutError:
                 break
             except OSError as error:
@@ -199,20 +236,6 @@ class PeerConnection:
                 raise self._lost("it closed the connection")
             self._buffer += data
         return None
-
-    def _parse(self) -> Message | None:
-        with parsing_reply(self.where):
-            if not self._buffer.startswith(self._magic):
-                raise ValueError("received a message for another network or protocol")
-            try:
-                message = Message.parse(
-                    bytes(self._buffer)
-                )  # refuses an oversized length from the header alone
-            except IncompleteMessageError as error:
-                self._needed += error.missing
-                return None
-        self._buffer, self._needed = bytearray(), _HEADER_BYTES
-        return message
 
     def _lost(self, reason: str) -> ConnectionLost:
         self.close()

@@ -48,6 +48,14 @@ def is_local(host: str) -> bool:
         return "." not in name or name.endswith(_LOCAL_SUFFIXES)
 
 
+def is_exposed(host: str) -> bool:
+    """Return True if others can listen on the way to a host: it is neither this machine nor an onion service."""
+    try:
+        return not ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return _canonical(host) != "localhost" and not is_onion(host)
+
+
 def join_address(host: str, port: int) -> str:
     """Return HOST:PORT, with an IPv6 address in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -12,7 +12,7 @@ from btclib.block.block_header import BlockHeader
 
 from chain.connection import parsing_reply
 from chain.headers import Headers
-from chain.source import ChainFault, ChainTx, MerkleProof, NotTaken, Reporter, Step, Tip
+from chain.source import ChainFault, ChainTx, MerkleProof, NotTaken, Reporter, Sender, Step, Tip
 from taproot import Network, OutPoint
 
 HEADERS_PER_BATCH = 2_000
@@ -86,10 +86,6 @@ class HeaderBackend:
         """Do nothing, because only the Electrum backend relies on notifications."""
         return 0.0
 
-    def offer_package(self, parent: bytes, child: bytes) -> None:
-        """Raise NotTaken, because only Bitcoin Core's RPC takes packages."""
-        raise NotTaken("this backend takes no packages")
-
     def close(self) -> None:
         """Close the header store. Safe to call repeatedly."""
         self._header_store.close()
@@ -121,9 +117,13 @@ class Server(HeaderBackend, ABC):
         block_hash = self._header_store.hash_at(height)
         return block_hash and double_sha256(block_hash + type(self).__name__.encode())
 
+    def sender(self, *, is_urgent: bool) -> Sender:
+        """Return the server itself, which the owner has named."""
+        return self
+
     @abstractmethod
     def send(self, raw: bytes) -> None:
-        """Broadcast a transaction; see `chain.source.Source.send`."""
+        """Broadcast a transaction; see `chain.source.Sender.send`."""
 
     def offer(self, raw: bytes) -> None:
         """Rebroadcast a transaction. A server answers at once, so this is the same as `send`."""
@@ -142,6 +142,10 @@ class Server(HeaderBackend, ABC):
             else:
                 faults.append(None)
         return faults
+
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Raise NotTaken, because only Bitcoin Core's RPC takes packages."""
+        raise NotTaken("this backend takes no packages")
 
     def _catch_up(
         self, fetch_height: Callable[[], int], fetch_headers: Callable[[int, int], Sequence[bytes]]

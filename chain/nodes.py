@@ -27,7 +27,7 @@ from btclib.p2p import Headers as HeadersMessage
 from btclib.p2p.limits import PROTOCOL_VERSION
 
 from chain.blocks import transactions
-from chain.broadcast import broadcast
+from chain.broadcast import PeerSender
 from chain.connection import Address, PeerConnection, parsing_reply
 from chain.connector import DIRECT, Connector
 from chain.discovery import PublicPeers
@@ -87,7 +87,7 @@ class Nodes(HeaderBackend):
     ) -> None:
         """Connect to two nodes, or to one if only one is configured. Raise ChainFault if too few respond."""
         super().__init__(file, network, reporter)
-        self._network, self._connector = network, connector
+        self._network = network
         self._peers, self._filters = Peers(network, addresses, connector, reporter), FilterCache()
         self._tips: dict[PeerConnection, int] = {}
         try:
@@ -356,24 +356,9 @@ class Nodes(HeaderBackend):
             default=0,
         )
 
-    def send(self, raw: bytes) -> None:
-        """Broadcast a transaction; see `chain.broadcast`."""
-        [fault] = broadcast([raw], self._peers.addresses(), self._connect_with_relay, self._reporter)
-        if fault is not None:
-            raise fault
-
-    def offer(self, raw: bytes) -> None:
-        """Rebroadcast a transaction to the peers that lack it, and wait briefly for evidence."""
-        [fault] = self.offer_many([raw])
-        if fault is not None:
-            raise fault
-
-    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
-        """Offer transactions over one connection to each peer, and wait once for the evidence of all."""
-        return broadcast(raws, self._peers.addresses(), self._connect_with_relay, SILENT, is_repeat=True)
-
-    def _connect_with_relay(self, address: Address) -> PeerConnection:
-        return PeerConnection(*address, self._network, relay=True, connector=self._connector)
+    def sender(self, *, is_urgent: bool) -> PeerSender:
+        """Return what broadcasts to two peers. Unless `is_urgent`, public ones must encrypt."""
+        return PeerSender(partial(self._peers.relays, is_urgent=is_urgent), self._reporter)
 
     def close(self) -> None:
         """Close the peer connections and the block header file."""

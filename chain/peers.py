@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 
 from chain.connection import Address, ConnectionLost, PeerConnection
 from chain.connector import Connector
+from chain.dialing import Dialed, Dialer, Fallback
 from chain.discovery import PublicPeers, is_seed_name, same_netgroup
 from chain.source import ChainFault, Reporter
 from taproot import Network
 
 _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerblockfilters=1)"
+
+_CLEAR_LIFE_S = 3600.0
+"""A connection in the clear is given up after this, in case encryption works again."""
 
 
 class Peers:
@@ -29,12 +34,9 @@ class Peers:
         reporter: Reporter,
     ) -> None:
         self.connections: list[PeerConnection] = []
-        self._network, self._addresses, self._connector, self._reporter = (
-            network,
-            addresses,
-            connector,
-            reporter,
-        )
+        self._addresses = addresses
+        self._reporter = reporter
+        self._dialer = Dialer(network, connector, reporter)
         self._public = addresses if isinstance(addresses, PublicPeers) else None
         self._needed = 2 if isinstance(addresses, PublicPeers) else max(1, min(2, len(set(addresses))))
         self._stored: set[Address] = set()
@@ -42,7 +44,11 @@ class Peers:
 
     def new_round(self) -> None:
         """Forget which addresses were tried or failed, so that every address may be tried again."""
-        self._untried = iter(self._addresses)
+        for peer in list(self.connections):
+            if peer.is_readable and time.monotonic() - peer.opened_s > _CLEAR_LIFE_S:
+                peer.close()
+                self.connections.remove(peer)
+        self._untried = self._dial(self._addresses)
         self._tried = {peer.address for peer in self.connections}
         self._reconnected: set[Address] = set()
         self._faults: dict[Address, str] = {}
@@ -61,35 +67,49 @@ class Peers:
 
     def add(self) -> PeerConnection | None:
         """Connect to one more peer and return it, or None if no address is left."""
-        while (address := next(self._untried, None)) is not None:
-            if not self._is_candidate(address):
-                continue
-            self._tried.add(address)
-            if self._unreported:
-                self._reporter.warn(f"{self._unreported}; trying another peer")
+        for address, dialed in self._untried:
             try:
-                peer = self._connect(address)
+                peer = self._checked(dialed)
             except ChainFault as fault:
                 self._faults[address] = self._unreported = str(fault)
                 continue
             self._unreported = ""
+            self._dialer.warn_if_clear(peer)
             self.connections.append(peer)
             return peer
         return None
 
+    def _dial(self, addresses: Iterable[Address]) -> Iterator[Dialed]:
+        fallback = Fallback.AT_ONCE if self._public is None else Fallback.LAST
+        return self._dialer.dial(self._candidates(addresses), fallback, relay=False)
+
+    def _candidates(self, addresses: Iterable[Address]) -> Iterator[Address]:
+        for address in filter(self._is_candidate, addresses):
+            self._tried.add(address)
+            if self._unreported:
+                self._reporter.warn(f"{self._unreported}; trying another peer")
+                self._unreported = ""
+            yield address
+
     def _is_candidate(self, address: Address) -> bool:
         if self._public is None:
             return address not in self._tried
-        if any(
-            peer.address == address or same_netgroup(address[0], peer.address[0]) for peer in self.connections
-        ):
-            return False
-        return address not in self._tried or is_seed_name(
-            address[0]
-        )  # which the seeds yield only a few times
+        # The seeds yield their own names only a few times.
+        return not self._has_neighbour(address) and (address not in self._tried or is_seed_name(address[0]))
 
-    def _connect(self, address: Address) -> PeerConnection:
-        peer = PeerConnection(*address, self._network, connector=self._connector)
+    def _has_neighbour(self, address: Address) -> bool:
+        return any(
+            peer.address == address or same_netgroup(address[0], peer.address[0]) for peer in self.connections
+        )
+
+    def _checked(self, peer: PeerConnection | ChainFault) -> PeerConnection:
+        if isinstance(peer, ChainFault):
+            raise peer
+        if self._public is not None and self._has_neighbour(
+            peer.address
+        ):  # connected since this one's first try
+            peer.close()
+            raise ChainFault(f"{peer.where} is in the same network as another peer")
         problem = "" if peer.has_filters else f"{peer.where}: {_NO_FILTERS}"
         if (
             self._public is not None
@@ -97,7 +117,7 @@ class Peers:
             problem = problem or (f"{peer.where} is pruned" if peer.is_pruned else peer.takes_no_transactions)
         if problem:
             peer.close()
-            self._forget(address)
+            self._forget(peer.address)
             raise ChainFault(problem)
         return peer
 
@@ -111,7 +131,7 @@ class Peers:
         if isinstance(fault, ConnectionLost) and peer.address not in self._reconnected:
             self._reconnected.add(peer.address)
             self._tried.discard(peer.address)
-            self._untried = chain(self._untried, [peer.address])
+            self._untried = chain(self._untried, self._dial([peer.address]))
         else:
             self._reporter.warn(f"{text}; leaving this peer")
             self._forget(peer.address)
@@ -136,8 +156,20 @@ class Peers:
             (peer for peer in chain(list(self.connections), iter(self.add, None)) if not lacks(peer)), None
         )
 
-    def addresses(self) -> Iterator[Address]:
-        """Yield the connected peers' addresses, and then the others, each once."""
+    def relays(self, *, is_urgent: bool) -> Iterator[PeerConnection | ChainFault]:
+        """Yield a new connection for a broadcast, or the fault, for one node after another, the connected ones first.
+
+        A connection to a public node is in the clear only if `is_urgent`. That also covers the requests for
+        evidence, which name the txid.
+        """
+        fallback = Fallback.AT_ONCE if is_urgent or self._public is None else Fallback.NEVER
+        known_clear = {peer.address for peer in self.connections if is_urgent and not peer.is_encrypted}
+        for _, peer in self._dialer.dial(self._each_address(), fallback, relay=True, known_clear=known_clear):
+            if isinstance(peer, PeerConnection):
+                self._dialer.warn_if_clear(peer)
+            yield peer
+
+    def _each_address(self) -> Iterator[Address]:
         seen = set[Address]()
         for address in chain([peer.address for peer in self.connections], self._addresses):
             if address not in seen:
@@ -145,9 +177,9 @@ class Peers:
                 yield address
 
     def agreed(self) -> None:
-        """Store the connected public peers for reuse. Call this after they have agreed about the chain."""
+        """Store the connected public peers that encrypt. Call this after they have agreed about the chain."""
         for peer in self.connections:
-            if self._public is not None and peer.address not in self._stored:
+            if self._public is not None and peer.is_encrypted and peer.address not in self._stored:
                 self._stored.add(peer.address)
                 self._public.store(peer.address)
 

@@ -6,6 +6,7 @@ import ipaddress
 import secrets
 import socket
 from collections.abc import Iterator
+from itertools import cycle
 
 from chain.connection import PORTS, Address
 from chain.connector import DIRECT, Connector
@@ -24,8 +25,11 @@ SEEDS = {
 }
 """The DNS seeds from Bitcoin Core's `kernel/chainparams.cpp`, except three that lack the `x49` service filter."""
 
-_WITH_FILTERS = "x49."
-"""The subdomain that asks a DNS seed only for nodes with NODE_NETWORK, NODE_WITNESS and NODE_COMPACT_FILTERS."""
+_SUBDOMAINS = ("x849", "x49")
+"""These ask a DNS seed for nodes with NODE_NETWORK, NODE_WITNESS and NODE_COMPACT_FILTERS.
+
+The first also asks for NODE_P2P_V2, which a seed may not know.
+"""
 
 _PER_SEED = 6
 
@@ -36,17 +40,23 @@ def seed_addresses(network: Network, connector: Connector = DIRECT) -> Iterator[
     Seeds are used in rotation, so that one operator does not choose both of the nodes that check each other.
     """
     seeds = secrets.SystemRandom().sample(SEEDS[network], len(SEEDS[network]))
-    answers = [_hosts(_WITH_FILTERS + seed, connector) for seed in seeds]
+    answers = [_hosts(seed, connector) for seed in seeds]
     for _ in range(_PER_SEED):
         for hosts in answers:
             if (host := next(hosts, None)) is not None:
                 yield host, PORTS[network]
 
 
-def _hosts(name: str, connector: Connector) -> Iterator[str]:
-    if connector.proxy_for(name):
-        yield from [name] * _PER_SEED  # the proxy resolves it, and connects to one of its nodes
-        return
+def _hosts(seed: str, connector: Connector) -> Iterator[str]:
+    names = [f"{subdomain}.{seed}" for subdomain in _SUBDOMAINS]
+    if connector.proxy_for(seed):
+        yield from cycle(names)  # the proxy resolves a name, and connects to one of its nodes
+    else:
+        for name in names:
+            yield from _resolved(name)
+
+
+def _resolved(name: str) -> Iterator[str]:
     try:
         answers = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM, flags=socket.AI_ADDRCONFIG)
     except OSError:

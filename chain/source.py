@@ -119,6 +119,35 @@ class Tip:
     time_s: int
 
 
+class Sender(Protocol):
+    """Broadcasts transactions through a chain backend. Every method but `offer_many` may raise ChainFault."""
+
+    def send(self, raw: bytes) -> None:
+        """Broadcast a transaction, and return only with evidence that it was accepted.
+
+        Evidence is acceptance by Bitcoin Core's RPC or an Electrum server, or a peer that serves or announces it.
+
+        Raises:
+            NotTaken: it was rejected, with a reason.
+            NoEvidence: it was handed over, and may or may not have been accepted.
+        """
+
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast a transaction quickly, with the same result and exceptions as `send`.
+
+        A P2P peer is sent the transaction only if it lacks it, and gets about two seconds to show evidence.
+        """
+
+    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
+        """Offer transactions in order, and return for each what `offer` would raise, or None. This raises nothing.
+
+        A plain ChainFault means that the backend has not received that transaction.
+        """
+
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Broadcast a transaction with a child that pays for it. Only Bitcoin Core's RPC can; others raise NotTaken."""
+
+
 class Source(Protocol):
     """A chain backend. Every method may raise ChainFault."""
 
@@ -199,34 +228,16 @@ class Source(Protocol):
     def review(self, likely: Iterable[bytes]) -> float:
         """Refetch a few histories in turn, those of `likely` more often. Return the seconds until the next call."""
 
-    def send(self, raw: bytes) -> None:
-        """Broadcast a transaction, and return only with evidence that it was accepted.
+    def sender(self, *, is_urgent: bool) -> Sender:
+        """Return what broadcasts transactions.
 
-        Evidence is acceptance by Bitcoin Core's RPC or an Electrum server, or a peer that serves or announces it.
-
-        Raises:
-            NotTaken: it was rejected, with a reason.
-            NoEvidence: it was handed over, and may or may not have been accepted.
-        """
-
-    def offer(self, raw: bytes) -> None:
-        """Rebroadcast a transaction quickly, with the same result and exceptions as `send`.
-
-        A P2P peer is sent the transaction only if it lacks it, and gets about two seconds to show evidence.
+        An ordinary payment travels unencrypted only to a backend that the owner has named. With `is_urgent`, any
+        peer will do, so that nobody can stop a transaction with a deadline by blocking the encrypted handshake.
         """
 
     @property
     def offers_at_once(self) -> int:
         """How many transactions `offer_many` should get, so that it takes not much longer than one `offer`."""
-
-    def offer_many(self, raws: Sequence[bytes]) -> list[ChainFault | None]:
-        """Offer transactions in order, and return for each what `offer` would raise, or None. This raises nothing.
-
-        A plain ChainFault means that the backend has not received that transaction.
-        """
-
-    def offer_package(self, parent: bytes, child: bytes) -> None:
-        """Broadcast a transaction with a child that pays for it. Only Bitcoin Core's RPC can; others raise NotTaken."""
 
     def rate(self) -> float:
         """Return an estimate of the current fee rate (sat/vB), based on recent blocks where the backend has them."""

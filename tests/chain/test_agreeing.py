@@ -36,7 +36,7 @@ def test_a_server_that_lists_the_whole_block_cannot_replace_verified_witnesses(o
 
 
 class Failing:
-    offer, offer_many = Server.offer, Server.offer_many
+    sender, offer, offer_many = Server.sender, Server.offer, Server.offer_many
 
     def __init__(self, fault):
         self.fault = fault
@@ -57,12 +57,14 @@ class Failing:
 )
 def test_a_broadcast_needs_evidence_from_one_and_a_rejection_needs_all(faults, result):
     with pytest.raises(ChainFault) as raised:
-        CrossChecked([Failing(fault) for fault in faults]).send(b"")
+        CrossChecked([Failing(fault) for fault in faults]).sender(is_urgent=False).send(b"")
     assert type(raised.value) is result
-    CrossChecked([Failing(faults[0]), Failing(None)]).send(b"")
-    [fault] = CrossChecked([Failing(fault) for fault in faults]).offer_many([b""])
+    CrossChecked([Failing(faults[0]), Failing(None)]).sender(is_urgent=False).send(b"")
+    [fault] = CrossChecked([Failing(fault) for fault in faults]).sender(is_urgent=False).offer_many([b""])
     assert type(fault) is result
-    assert CrossChecked([Failing(faults[0]), Failing(None)]).offer_many([b"a", b"b"]) == [None, None]
+    assert CrossChecked([Failing(faults[0]), Failing(None)]).sender(is_urgent=False).offer_many(
+        [b"a", b"b"]
+    ) == [None, None]
 
 
 @pytest.mark.parametrize(("first", "second"), [(NotTaken, NotTaken), (NoEvidence, ChainFault)])

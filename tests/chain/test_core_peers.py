@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from btclib.p2p import Inv, Inventory, InventoryType, Reject, TxPayload
 from btclib.tx import OutPoint, Tx, TxIn, TxOut
-from worlds.core_peer import CorePeer, HangUp, a_long_chain
-from worlds.paper_peer import PaperPeer, with_block
+from worlds.core_peer import CorePeer, a_long_chain
+from worlds.paper_peer import HangUp, PaperPeer, with_block
 
 from chain.nodes import Nodes
 from chain.source import ChainFault, NoEvidence, NotTaken
@@ -43,13 +43,13 @@ def test_greeting_headers_filters_and_blocks(tmp_path: Path) -> None:
 
 def test_what_both_nodes_took_counts_as_sent(tmp_path: Path) -> None:
     with CorePeer(FEW) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
         assert one.mempool == other.mempool == [TX.id]
 
 
 def test_the_line_still_works_after_sending(tmp_path: Path) -> None:
     with CorePeer(FEW) as one, connect(tmp_path, one) as nodes:
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
         assert nodes.follow().height == 5
 
 
@@ -186,12 +186,12 @@ def test_what_both_nodes_dropped_in_silence_is_not_called_broadcast(tmp_path, sh
         connect(tmp_path, one, other) as nodes,
         pytest.raises(NoEvidence, match="feefilter is 5sat/vB"),
     ):
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
 
 
 def test_evidence_from_one_node_is_enough(tmp_path):
     with CorePeer(FEW, refuses=True) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
         assert (one.mempool, other.mempool) == ([], [TX.id])
 
 
@@ -204,7 +204,7 @@ def test_a_transaction_that_a_node_drops_right_after_the_handshake_is_sent_again
             return super()._manner(state, command, payload)
 
     with NotReady(FEW) as peer, connect(tmp_path, peer) as nodes:
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
         assert peer.mempool == [TX.id]
 
 
@@ -212,9 +212,9 @@ def test_a_rebroadcast_sends_a_transaction_only_to_a_peer_that_lacks_it(tmp_path
     sent = []
     with PaperPeer(FEW) as peer, connect(tmp_path, peer) as nodes:
         peer.answers["tx"] = lambda raw: sent.append(raw) or ()
-        nodes.offer(RAW)
+        nodes.sender(is_urgent=False).offer(RAW)
         assert sent == [RAW]
-        nodes.offer(RAW)
+        nodes.sender(is_urgent=False).offer(RAW)
         assert sent == [RAW]
 
 
@@ -222,7 +222,7 @@ def test_a_rebroadcast_has_its_own_short_wait_and_needs_evidence(tmp_path, monke
     monkeypatch.setattr("chain.broadcast.EVIDENCE_WAIT_S", None)
     monkeypatch.setattr("chain.broadcast.REPEAT_WAIT_S", 0.3)
     with CorePeer(FEW, refuses=True) as peer, connect(tmp_path, peer) as nodes, pytest.raises(NoEvidence):
-        nodes.offer(RAW)
+        nodes.sender(is_urgent=False).offer(RAW)
 
 
 def test_whole_blocks_are_served_whatever_their_filters_say(tmp_path):
@@ -236,7 +236,7 @@ def test_a_node_that_takes_no_transactions_is_named(tmp_path):
     with CorePeer(FEW, blocks_only=True) as one, connect(tmp_path, one) as nodes:
         assert "takes no transactions" in nodes.warnings()[0]
         with pytest.raises(ChainFault, match=f"{one.place[1]} takes no transactions") as fault:
-            nodes.send(RAW)
+            nodes.sender(is_urgent=False).send(RAW)
         assert not isinstance(fault.value, NoEvidence | NotTaken)
 
 
@@ -247,7 +247,7 @@ def test_the_transaction_goes_to_a_further_node_that_takes_it(tmp_path):
         PaperPeer(FEW) as relays,
         connect(tmp_path, one, other, relays) as nodes,
     ):
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
         assert list(relays.accepted) == [TX.id]
 
 
@@ -259,18 +259,18 @@ def test_an_announcement_is_evidence_and_other_transactions_are_none(tmp_path, s
             Inv([Inventory(InventoryType.MSG_TX, another.id)]),
         ]
         with pytest.raises(NoEvidence):
-            nodes.send(RAW)
+            nodes.sender(is_urgent=False).send(RAW)
         peer.answers["tx"] = lambda raw: [Inv([Inventory(InventoryType.MSG_TX, TX.id)])]
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
 
 
 def test_a_rejection_counts_only_if_every_node_gives_one(tmp_path, short_wait):
     with PaperPeer(FEW) as rejects, CorePeer(FEW, refuses=True) as silent:
         rejects.answers["tx"] = lambda raw: [Reject("tx", 0x10, "no\x1b[2J", TX.id)]
         with connect(tmp_path, rejects, silent) as nodes, pytest.raises(NoEvidence, match="rejects it"):
-            nodes.send(RAW)
+            nodes.sender(is_urgent=False).send(RAW)
         with connect(tmp_path, rejects) as nodes, pytest.raises(NotTaken) as fault:
-            nodes.send(RAW)
+            nodes.sender(is_urgent=False).send(RAW)
         assert str(fault.value).isprintable()
 
 
@@ -291,7 +291,7 @@ def test_a_fee_filter_raises_the_rate_only_so_far(tmp_path, filters_kvb, least_k
 def test_a_peer_that_serves_the_transaction_at_once_does_not_keep_it_from_the_other(tmp_path):
     with PaperPeer(FEW) as eager, PaperPeer(FEW) as slow, connect(tmp_path, eager, slow) as nodes:
         slow.answers["tx"] = lambda raw: threading.Event().wait(0.3) or ()
-        nodes.send(RAW)
+        nodes.sender(is_urgent=False).send(RAW)
         assert TX.id in slow.accepted
 
 
@@ -302,7 +302,7 @@ MANY_RAW = [tx.serialize(include_witness=True) for tx in MANY]
 def test_transactions_reach_each_peer_in_order_over_one_connection(tmp_path):
     with CorePeer(FEW) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
         one.trickle_s = 0.1
-        assert nodes.offer_many(MANY_RAW) == [None] * 5
+        assert nodes.sender(is_urgent=False).offer_many(MANY_RAW) == [None] * 5
         assert one.mempool == other.mempool == [tx.id for tx in MANY]
         assert one.relay_connections == other.relay_connections == 1
 
@@ -316,7 +316,7 @@ def test_each_of_many_transactions_is_judged_alone(tmp_path):
     with PaperPeer(FEW) as peer, connect(tmp_path, peer) as nodes:
         peer.accepted[MANY[0].id] = MANY[0]
         peer.answers["tx"] = lambda raw: sent.add(raw) or replies.get(raw, ())
-        faults = nodes.offer_many(MANY_RAW)
+        faults = nodes.sender(is_urgent=False).offer_many(MANY_RAW)
     assert [fault and type(fault) for fault in faults] == [None, NotTaken, None, NoEvidence, None]
     assert sent == set(MANY_RAW[1:])
 
@@ -324,7 +324,7 @@ def test_each_of_many_transactions_is_judged_alone(tmp_path):
 def test_a_peer_that_hangs_up_leaves_in_doubt_only_what_it_has_not_shown(tmp_path):
     with CorePeer(FEW) as peer, connect(tmp_path, peer) as nodes:
         peer.trickle_s = 0
-        nodes.offer(MANY_RAW[0])
+        nodes.sender(is_urgent=False).offer(MANY_RAW[0])
         manner = peer._manner
 
         def hanging_up(state, command, payload):
@@ -333,4 +333,6 @@ def test_a_peer_that_hangs_up_leaves_in_doubt_only_what_it_has_not_shown(tmp_pat
             return manner(state, command, payload)
 
         peer._manner = hanging_up
-        assert [fault and type(fault) for fault in nodes.offer_many(MANY_RAW[:2])] == [None, NoEvidence]
+        assert [
+            fault and type(fault) for fault in nodes.sender(is_urgent=False).offer_many(MANY_RAW[:2])
+        ] == [None, NoEvidence]

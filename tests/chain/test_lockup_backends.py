@@ -54,7 +54,7 @@ def test_a_lockup_and_its_replaced_claim_are_found(core, kind, request, tmp_path
             claim = claim_tx(locked.coin, sats, b"\x51\x20" + theirs[1:])
             claim = replace(claim, spent=(Output(locked.sats, watch.lockup.script),))
             with suppress(NoEvidence):
-                source.offer(secrets.signed(claim, watch.lockup.claim))
+                source.sender(is_urgent=True).offer(secrets.signed(claim, watch.lockup.claim))
             assert any(claim.txid()[::-1].hex() in node("getrawmempool") for _ in polls("it is not taken"))
         assert found_after(1)[0].spender.txid == claim.txid()
 

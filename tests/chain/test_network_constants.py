@@ -4,12 +4,14 @@
 from contextlib import closing
 
 import pytest
+from btclib.p2p import magic_from_network
 from coincurve import PublicKey
 from worlds.btcd import Btcd, program
 from worlds.socks import proxy
 from worlds.waiting import polls
 
 from chain.connection import PORTS, PeerConnection
+from chain.encrypted import EncryptedTransport
 from chain.headers import Headers
 from taproot import Network, PublicWallet, WalletPath
 
@@ -27,7 +29,8 @@ def test_magic_genesis_block_addresses_and_port(network, tmp_path):
             tmp_path / "btcd", network=network.value, more=[f"--onion={tor.where}", f"--connect={ONION}"]
         ) as node,
     ):
-        with closing(PeerConnection("127.0.0.1", node.port, network)) as line:
+        transport = EncryptedTransport.fresh(magic_from_network(network.value))
+        with closing(PeerConnection("127.0.0.1", node.port, network, transport)) as line:
             assert (line.has_filters, line.is_pruned, line.takes_no_transactions) == (True, False, "")
         if network is not Network.MAINNET:  # which starts later: test_real_headers.py
             assert Headers(tmp_path / "headers", network).hash_at(0).hex() == node("getblockhash", 0)

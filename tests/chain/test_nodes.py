@@ -13,11 +13,13 @@ from btclib.p2p import GetHeaders, Headers, Inv, Inventory, InventoryType, Rejec
 from coincurve import PublicKey
 from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import PaperPeer, a_chain
+from worlds.peer_line import MAGIC
 from worlds.reports import Reports
 
 from chain.connection import PeerConnection
 from chain.nodes import Nodes
 from chain.source import ChainFault
+from chain.transport import ClearTransport
 from cluster.errors import StateError
 from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.io.walletdb.backends import connect_backends
@@ -78,7 +80,7 @@ def test_two_nodes_must_agree_and_both_must_be_there(book: WalletDb) -> None:
 def test_a_node_that_never_falls_silent_is_not_heard_for_ever() -> None:
     with PaperPeer(BLOCKS) as peer:
         peer.answers["getheaders"] = lambda asked: repeat(Verack())
-        line = PeerConnection(*peer.place, Network.REGTEST, wait_s=0.5)
+        line = PeerConnection(*peer.place, Network.REGTEST, ClearTransport(MAGIC), wait_s=0.5)
         with pytest.raises(ChainFault, match="time"):
             line.ask(GetHeaders(70016, [bytes(32)]), "headers", Headers.parse)
         line.close()
@@ -93,7 +95,7 @@ def test_a_node_that_refuses_again_and_again_is_not_heard_for_ever(
         peer.answers["tx"] = lambda asked: repeat(Reject("tx", 0x10, "no", bytes(32)))
         nodes = Nodes(tmp_path / "headers", Network.REGTEST, [peer.place])
         with pytest.raises(ChainFault, match="time"):
-            nodes.send(tx)
+            nodes.sender(is_urgent=False).send(tx)
         nodes.close()
 
 

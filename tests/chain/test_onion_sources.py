@@ -70,7 +70,7 @@ def test_sync_broadcast_and_announcements_go_through_the_proxy(tmp_path):
             connect_backends(tmp_path / "headers", "regtest", [NodeBackend(NAME)], tor.where)
         ) as source:
             assert source.follow().height == 1
-            source.send(tx.serialize(include_witness=True))
+            source.sender(is_urgent=False).send(tx.serialize(include_witness=True))
         Announcements(Network.REGTEST, [(NAME, 18444)], Connector(tor.where)).close()
     assert tor.asked == [f"{NAME}:18444"] * 3
 
@@ -81,6 +81,8 @@ def test_public_nodes_are_found_through_the_proxy(tmp_path):
     assert sorted(set(tor.asked)) == [
         "x49.seed.signet.achownodes.xyz:38333",
         "x49.seed.signet.bitcoin.sprovoost.nl:38333",
+        "x849.seed.signet.achownodes.xyz:38333",
+        "x849.seed.signet.bitcoin.sprovoost.nl:38333",
     ]
 
 
@@ -104,10 +106,10 @@ def test_a_seed_behind_the_proxy_is_tried_again_after_a_dead_node(tmp_path, monk
 
     class DeadAtFirst(dict):
         def __contains__(self, name):
-            return tor.asked.count(f"{name}:18444") > 1
+            return name.startswith("x49.") and tor.asked.count(f"{name}:18444") > 1
 
     with PaperPeer(a_chain([SCRIPT])) as peer:
-        leads = DeadAtFirst({"x49.one.example": peer.place[1], "x49.other.example": peer.place[1]})
+        leads = DeadAtFirst({f"x49.{seed}": peer.place[1] for seed in SEEDS[Network.REGTEST]})
         with (
             proxy(leads) as tor,
             closing(connect_backends(tmp_path / "headers", "regtest", [], tor.where)) as source,

@@ -64,7 +64,7 @@ def test_a_server_is_followed_from_the_start_of_mainnet(tmp_path: Path, mainnet)
 
 def test_nodes_are_followed_from_the_start_of_mainnet(tmp_path: Path, mainnet, monkeypatch) -> None:
     """Real headers over a connection; the filter headers are made up."""
-    monkeypatch.setattr("worlds.paper_peer._MAGIC", bytes.fromhex("f9beb4d9"))
+    monkeypatch.setattr("worlds.peer_line.MAGIC", bytes.fromhex("f9beb4d9"))
     hashes = [mainnet[0].previous_block_hash, *(header.hash for header in mainnet)]
 
     def get_headers(payload):

@@ -18,7 +18,7 @@ def asked(monkeypatch):
 
     def resolver(name, port, **more):
         names.append(name)
-        if len(names) == 1:
+        if name.partition(".")[2] == names[0].partition(".")[2]:
             raise socket.gaierror
         hosts = ["192.168.1.1", *(f"{len(names)}.0.0.{number}" for number in range(1, 41))]
         return [(0, 0, 0, "", (host, 0)) for host in hosts]
@@ -31,25 +31,28 @@ def test_the_first_nodes_come_from_different_seeds(asked):
     places = list(seed_addresses(Network.MAINNET))
     assert len({host.partition(".")[0] for host, _ in places[:3]}) == 3
     assert {port for _, port in places} == {8333}
-    assert sorted(asked) == sorted(f"x49.{seed}" for seed in SEEDS[Network.MAINNET])
+    assert asked.pop(1) == asked[0].replace("x849", "x49"), (
+        "only a seed without an answer is asked for v1 too"
+    )
+    assert sorted(asked) == sorted(f"x849.{seed}" for seed in SEEDS[Network.MAINNET])
     assert list(seed_addresses(Network.REGTEST)) == []
 
 
 def test_a_seed_is_asked_only_when_it_is_needed(asked):
     list(islice(seed_addresses(Network.MAINNET), 2))
-    assert len(asked) == 3
+    assert len(asked) == 4
 
 
 def test_a_seed_cannot_point_into_the_local_network(asked, monkeypatch):
-    monkeypatch.setattr("chain.seeds._PER_SEED", 50)
+    monkeypatch.setattr("chain.seeds._PER_SEED", 100)
     hosts = {host for host, _ in seed_addresses(Network.SIGNET)}
-    assert len(hosts) == 40
+    assert len(hosts) == 80
     assert "192.168.1.1" not in hosts
 
 
 def test_with_a_proxy_no_seed_reaches_the_resolver(asked):
     places = set(seed_addresses(Network.SIGNET, Connector("127.0.0.1:9")))
-    assert places == {(f"x49.{seed}", 38333) for seed in SEEDS[Network.SIGNET]}
+    assert places == {(f"{bits}.{seed}", 38333) for bits in ("x849", "x49") for seed in SEEDS[Network.SIGNET]}
     assert asked == []
 
 

@@ -140,6 +140,7 @@ def test_a_client_records_a_rescue_that_it_gathered_without_a_coordinator(pocket
 
     monkeypatch.setattr("assent.cli.rescue.sign_without_coordinator", gather)
     monkeypatch.setattr("assent._client.rescue.rescue.connect_backends", lambda *_: pocket.node)
+    pocket.node.sender = lambda *, is_urgent: pocket.node if is_urgent else pytest.fail("it would wait")
     if earlier_rate is not None:
         unsigned(pocket, *rescue(earlier_rate))
     result = pocket(*rescue(), "--listen", "tcp://127.0.0.1:7400")

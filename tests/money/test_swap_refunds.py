@@ -111,6 +111,13 @@ def test_an_expired_refund_is_requested_again(pocket, provider, monkeypatch):
     assert pocket("payments", first)["payment"]["reason"] == "expired"
 
 
+def test_a_refund_may_go_to_any_peer(pocket, provider):
+    swap_id, _ = timed_out(pocket, provider)
+    pocket.node.sender = lambda *, is_urgent: pocket.node if is_urgent else pytest.fail("it would wait")
+    pocket("swap", "refund", swap_id)
+    assert len(pocket.node.pool) == 1
+
+
 def test_a_rejected_refund_is_requested_again_after_an_hour(pocket, provider, monkeypatch):
     swap_id, _ = timed_out(pocket, provider)
 

@@ -63,6 +63,7 @@ class Btcd:
         tls: bool = False,
         network: str = "regtest",
         more: Sequence[str] = (),
+        speaks_v2: bool = True,
     ) -> None:
         root.mkdir(parents=True, exist_ok=True)
         (root / "btcd.conf").write_text("")
@@ -81,6 +82,7 @@ class Btcd:
             "trickleinterval": "100ms",
         }
         flags = ["--nodnsseed", "--rejectnonstd", "--txindex", *more]
+        flags += ["--v2transport"] if speaks_v2 else []
         flags += [] if network == "mainnet" else [f"--{network}"]
         if network != "regtest":  # prevent outbound connections: the only peer is a closed local port
             options["connect"] = f"127.0.0.1:{free_port()}"

@@ -185,6 +185,9 @@ class Blocks:
         }
         return {outpoint: output for outpoint, output in paid.items() if outpoint not in spent}
 
+    def sender(self, *, is_urgent):
+        return self
+
     def follow(self):
         return Tip(self.height, self._blocks[-1][0], 0)
 

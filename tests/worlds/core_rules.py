@@ -10,19 +10,12 @@ import threading
 import time
 from contextlib import suppress
 
-from btclib.p2p import GetData, InventoryType, Message, Version, magic_from_network
+from btclib.p2p import GetData, InventoryType, Message, Version
 from btclib.tx import Tx
 from worlds.core_peer import TRICKLE_S
+from worlds.peer_line import MAGIC, PeerLine
 
-_MAGIC = magic_from_network("regtest")
 _TRANSACTIONS = (InventoryType.MSG_TX, InventoryType.MSG_WITNESS_TX)
-
-
-def _messages(connection):
-    with connection.makefile("rb") as stream:
-        while len(head := stream.read(24)) == 24:
-            message = Message.parse(head + stream.read(int.from_bytes(head[16:20], "little")))
-            yield message.command, message.payload
 
 
 class CoreRules:
@@ -49,23 +42,18 @@ class CoreRules:
                 threading.Thread(target=self._serve, args=(self._listening.accept()[0],), daemon=True).start()
 
     def _serve(self, client):
-        lock = threading.Lock()
-
-        def reply(command, payload):
-            with lock:
-                client.sendall(Message(_MAGIC, command, payload).serialize())
-
+        line = PeerLine(client)
         with suppress(OSError), client, socket.create_connection(("127.0.0.1", self.node.port)) as btcd:
-            threading.Thread(target=self._from_btcd, args=(btcd, reply), daemon=True).start()
+            threading.Thread(target=self._from_btcd, args=(btcd, line.send), daemon=True).start()
             try:
-                self._from_client(client, btcd, reply)
+                self._from_client(line, btcd)
             finally:
                 btcd.shutdown(socket.SHUT_RDWR)
                 client.shutdown(socket.SHUT_RDWR)
 
-    def _from_client(self, client, btcd, reply):
-        relay = False
-        for command, payload in _messages(client):
+    def _from_client(self, line, btcd):
+        relay, reply = False, line.send
+        for command, payload in line.messages():
             if command == "version":
                 relay = Version.parse(payload).relay
             elif command == "verack" and not self.blocks_only:
@@ -84,11 +72,11 @@ class CoreRules:
                 if time.monotonic() - self._arrived.get(item.hash, -TRICKLE_S) < TRICKLE_S:
                     reply("notfound", payload)
                     continue
-            btcd.sendall(Message(_MAGIC, command, payload).serialize())
+            btcd.sendall(Message(MAGIC, command, payload).serialize())
 
     def _from_btcd(self, btcd, reply):
         with suppress(OSError, ValueError):
-            for command, payload in _messages(btcd):
+            for command, payload in PeerLine(btcd).messages():
                 if command == "version" and self.blocks_only:
                     reply(command, payload[:-1] + b"\x00")
                 elif command not in {"reject", "inv"}:  # Core announces nothing to the peer that sent it

@@ -70,6 +70,9 @@ class PaperChain:
     def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
         return set()
 
+    def sender(self, *, is_urgent: bool) -> PaperChain:
+        return self
+
     def send(self, raw: bytes) -> None:
         raise AssertionError("nobody sends on paper")
 

@@ -36,6 +36,10 @@ class Backend(PaperNode):
     def time_at(self, height):
         return int(time.time()) - self.age_s
 
+    def sender(self, *, is_urgent):
+        assert is_urgent, "a claim may go to any peer"
+        return self
+
     def send(self, raw):
         self.offered.append(Tx.parse(raw))
         [point] = ChainTx.read(raw).spends

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Self
@@ -24,22 +24,19 @@ from btclib.p2p import (
     GetHeaders,
     Headers,
     InventoryType,
-    Message,
     NotFound,
     Payload,
     ServiceFlags,
     TxPayload,
     Verack,
     Version,
-    magic_from_network,
 )
 from btclib.tx import OutPoint, Tx, TxIn, TxOut
 from btclib.var_int import serialize as var_int
 from siphash24 import siphash24
+from worlds.peer_line import MAGIC, PeerLine
 
 from chain.headed import double_sha256
-
-_MAGIC = magic_from_network("regtest")
 
 
 def a_filter(block: bytes, scripts: Sequence[bytes]) -> bytes:
@@ -77,10 +74,15 @@ def with_block(blocks: Sequence[Block], *transactions: Tx) -> list[Block]:
     return [*blocks, block]
 
 
+class HangUp(Exception):
+    """Ends the connection, as Bitcoin Core's `fDisconnect = true` does."""
+
+
 class PaperPeer:
     """A peer that serves `blocks`, used as a context manager. The filters at the `hidden` heights are empty.
 
     `answers` overrides the reply to a P2P command. A transaction that gets no reply is accepted.
+    `transport` has the options of each new `PeerLine`, and `in_clear` lists the commands that came unencrypted.
     """
 
     def __init__(self, blocks: Sequence[Block], *, hidden: Sequence[int] = ()) -> None:
@@ -95,6 +97,8 @@ class PaperPeer:
         self.place = ("127.0.0.1", int(self._listening.getsockname()[1]))
         self._lines: list[socket.socket] = []
         self.asked: list[str] = []
+        self.transport: dict[str, object] = {}
+        self.in_clear: list[str] = []
         self.accepted: dict[bytes, Tx] = {}
 
     def __enter__(self) -> Self:
@@ -122,17 +126,24 @@ class PaperPeer:
                 self._lines.append(line)
                 threading.Thread(target=self._serve, args=(line,), daemon=True).start()
 
-    def _serve(self, line: socket.socket) -> None:
-        heard = b""
+    def _serve(self, connection: socket.socket) -> None:
+        line, state = PeerLine(connection, **self.transport), dict[str, bool]()
+        with suppress(OSError, HangUp):
+            for command, payload in line.messages():
+                if line.cipher is None:
+                    self.in_clear.append(command)
+                for reply in self._manner(state, command, payload):
+                    line.send(*reply)
         with suppress(OSError):
-            while more := line.recv(1 << 16):
-                heard += more
-                while len(heard) >= 24 and len(heard) >= (
-                    size := 24 + int.from_bytes(heard[16:20], "little")
-                ):
-                    message, heard = Message.parse(heard[:size]), heard[size:]
-                    for said in self._answer(message.command, message.payload):
-                        line.sendall(said.to_message(_MAGIC, check_validity=False).serialize())
+            connection.shutdown(socket.SHUT_RDWR)
+
+    def _manner(self, state: dict[str, bool], command: str, payload: bytes) -> Iterable[tuple[str, bytes]]:
+        replies = (reply.to_message(MAGIC, check_validity=False) for reply in self._answer(command, payload))
+        return ((reply.command, reply.payload) for reply in replies)
+
+    @property
+    def _v2_service(self) -> int:
+        return ServiceFlags.NODE_P2P_V2 if self.transport.get("speaks_v2", True) else 0
 
     def _answer(self, command: str, payload: bytes) -> Sequence[Payload]:
         own = self.answers.get(command)
@@ -146,7 +157,7 @@ class PaperPeer:
         return next(height for height, one in enumerate(self.blocks) if one.header.hash == block_hash)
 
     def _version(self, payload: bytes) -> Sequence[Payload]:
-        services = ServiceFlags.NODE_WITNESS | ServiceFlags.NODE_COMPACT_FILTERS
+        services = ServiceFlags.NODE_WITNESS | ServiceFlags.NODE_COMPACT_FILTERS | self._v2_service
         return Version(timestamp=0, nonce=1, services=services, user_agent=b"/paper/"), Verack()
 
     def _getheaders(self, payload: bytes) -> Sequence[Payload]:

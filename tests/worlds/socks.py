@@ -13,11 +13,15 @@ CONNECT, NAME = 1, 3
 
 @dataclass
 class Proxy:
-    """The proxy's state. `leads` maps host names to loopback ports, and `asked` lists the requested targets."""
+    """The proxy's state. `leads` maps host names to loopback ports, and `asked` lists the requested targets.
+
+    `streams` has the bytes of each direction of each connection.
+    """
 
     leads: Mapping[str, int]
     listening: socket.socket
     asked: list[str] = field(default_factory=list)
+    streams: list[bytearray] = field(default_factory=list)
 
     @property
     def where(self) -> str:
@@ -48,9 +52,10 @@ class Proxy:
                 return
             with socket.create_connection(("127.0.0.1", self.leads[name])) as target:
                 caller.sendall(b"\x05\x00\x00\x01" + bytes(6))
-                back = threading.Thread(target=_pass_on, args=(target, caller), daemon=True)
+                self.streams += (streams := [bytearray(), bytearray()])
+                back = threading.Thread(target=_pass_on, args=(target, caller, streams[0]), daemon=True)
                 back.start()
-                _pass_on(caller, target)
+                _pass_on(caller, target, streams[1])
                 back.join()
 
 
@@ -64,9 +69,10 @@ def _exactly(one: socket.socket, count: int) -> bytes:
     return found
 
 
-def _pass_on(source: socket.socket, target: socket.socket) -> None:
+def _pass_on(source: socket.socket, target: socket.socket, record: bytearray) -> None:
     with suppress(OSError):
         while piece := source.recv(65_536):
+            record += piece
             target.sendall(piece)
     with suppress(OSError):
         target.shutdown(socket.SHUT_WR)

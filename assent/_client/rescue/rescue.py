@@ -380,7 +380,7 @@ def _broadcast(datadir: DataDir, wallet: Wallet, transaction: bytes, progress: P
             datadir.headers_file, config.network, config.chain, config.socks, SyncProgress(progress)
         )
         try:
-            backend.send(transaction)
+            backend.sender(is_urgent=True).send(transaction)
         finally:
             backend.close()
     except ChainFault as fault:

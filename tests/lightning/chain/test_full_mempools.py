@@ -6,7 +6,7 @@ import pytest
 from worlds.channel_chain import Parties, Watchers
 
 from chain.agreeing import CrossChecked
-from chain.headed import HeaderBackend
+from chain.headed import Server
 from chain.source import NotTaken
 from cluster.features.channels.process.watch import _broadcast
 from lightning.bolt3.tx import Tx
@@ -15,10 +15,14 @@ from lightning.bolt3.tx import Tx
 class WithoutPackages:
     """A backend whose mempool refuses the commitment, and therefore its child."""
 
-    where, offer_package = "full", HeaderBackend.offer_package
+    where, offer_package = "full", Server.offer_package
 
     def __init__(self):
         self.mempool = []
+
+    def sender(self, *, is_urgent):
+        assert is_urgent, "a close or a claim may go to any peer"
+        return self
 
     def offer(self, raw):
         raise NotTaken("mempool min fee not met")

@@ -19,6 +19,9 @@ class Exit(HtlcWatchers):
 
     conflicting, fault = frozenset(), NotTaken
 
+    def sender(self, *, is_urgent):
+        return self
+
     def offer(self, raw):
         if any(spend.outpoint in self.conflicting for spend in Tx.parse(raw).inputs):
             raise self.fault("it conflicts with the mempool")

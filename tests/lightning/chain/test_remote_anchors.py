@@ -47,6 +47,9 @@ class Race(HtlcWatchers):
         self.ours, self.first = parties.commitment(channel, is_ours=True, balances=balances), self.theirs[0]
         self.publish(self.ours)
 
+    def sender(self, *, is_urgent):
+        return self
+
     def offer(self, raw):
         tx = Tx.parse(raw)
         if self.first.txid() not in (tx.txid(), tx.inputs[0].txid) or self.bad in fee_coins_of(tx):

@@ -331,7 +331,8 @@ class _Claimer:
         awaited = f"the claim must be mined by block {self._offer.timeout:_}"
         try:
             with suppress(NoEvidence):
-                source.offer(LoopSecrets.of(loop, self._key).signed(claim, lockup.claim))
+                signed = LoopSecrets.of(loop, self._key).signed(claim, lockup.claim)
+                source.sender(is_urgent=True).offer(signed)
         except ChainFault:  # its text may quote the witness
             awaited += ", and the chain backend does not take it; choose another with `assent chain use`"
             raise ChainError(

@@ -19,7 +19,7 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.events import BroadcastFailed, RebroadcastFailed
 from assent._client.payments.wording import PAYEE_HAS_SPENT, shown_txid
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
-from chain.source import ChainFault, NoEvidence, NotTaken, Source
+from chain.source import ChainFault, NoEvidence, NotTaken, Sender
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
@@ -108,6 +108,8 @@ class Broadcaster:
         self.reported: set[bytes] = set()
         self._results: dict[bytes, ClusterError | None] = {}
         self._refreshed = loaded
+        self._urgent: set[bytes] = set()
+        """The txids that may go to any peer in the clear: urgent attempts, and the ancestors that they need."""
 
     def resend_all(self, skip: Collection[bytes] = ()) -> None:
         """Broadcast every open payment, except those with the ids `skip` and those that another process is driving."""
@@ -130,6 +132,12 @@ class Broadcaster:
         No more are sent once the backend is lost, or after `limit_s`. A patient round ends after a few failures.
         """
         due = self._due(state, payments)
+        for payment, attempt in due:
+            if payment.is_urgent(attempt):
+                self._urgent |= {attempt.txid, *_ancestors(state, attempt)}
+        due.sort(
+            key=lambda signed: signed[1].txid not in self._urgent
+        )  # the others' failures may end the round
         deadline = time.monotonic() + limit_s
         for position, (payment, attempt) in enumerate(due):
             if attempt.txid not in self._results and not self._is_own:
@@ -214,7 +222,7 @@ class Broadcaster:
         if raw and source is not None and txid not in self._results:
             self._results[txid] = None
             with suppress(ChainFault):
-                source.offer(raw)
+                source.sender(is_urgent=txid in self._urgent).offer(raw)
 
     def _send(self, payment_id: bytes, txid: bytes) -> ClusterError | None:
         if txid not in self._results:
@@ -232,7 +240,10 @@ class Broadcaster:
             self._results |= {attempt.txid: self._unreachable(attempt, error) for attempt in attempts}
             return
         height = self._ledger.tip or 0
-        faults = dict(zip(attempts, self._submit(source, attempts), strict=True))
+        faults: dict[Attempt, ChainFault | None] = {}
+        for is_urgent in (True, False):
+            if alike := [attempt for attempt in attempts if (attempt.txid in self._urgent) == is_urgent]:
+                faults |= zip(alike, self._submit(source.sender(is_urgent=is_urgent), alike), strict=True)
         self._store_results(faults)
         unaccepted: dict[Attempt, ChainFault] = {}
         for attempt, fault in faults.items():
@@ -288,13 +299,13 @@ class Broadcaster:
         self._refreshed = version, refresh(ledger, payment_id)
         return self._refreshed[1]
 
-    def _submit(self, source: Source, attempts: Sequence[Attempt]) -> list[ChainFault | None]:
+    def _submit(self, sender: Sender, attempts: Sequence[Attempt]) -> list[ChainFault | None]:
         if not self._patient:
-            return source.offer_many([attempt.raw for attempt in attempts])
+            return sender.offer_many([attempt.raw for attempt in attempts])
         [attempt] = attempts
         # Another payment that already lacked evidence must not hold up every command for half a minute.
         send = (
-            source.send if self._is_own or attempt.has_evidence or not attempt.was_offered else source.offer
+            sender.send if self._is_own or attempt.has_evidence or not attempt.was_offered else sender.offer
         )
         try:
             send(attempt.raw)

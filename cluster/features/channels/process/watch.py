@@ -12,7 +12,7 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 
-from chain.source import ChainFault, Source, Tip
+from chain.source import ChainFault, Sender, Source, Tip
 from cluster.errors import ClusterError
 from cluster.features.channels.process.broadcast_attempts import Attempt, summarise
 from cluster.features.channels.process.scan import ChannelScan
@@ -283,7 +283,7 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
         # Each HTLC may bring a claim of its own, and the earlier ones need no second offer in one block.
         taken = last.txids if last is not None and last.tip == tip.hash and not last.faults else ()
         offered = [tx for tx in wanted[key] if tx.txid() not in taken]
-        failures = _offer_all(source, offered)
+        failures = _offer_all(source.sender(is_urgent=True), offered)
         remote = {held.tx.txid() for held in work.held.get(key, ()) if held.is_remote_anchor}
         _note_refusals(followed.refused, offered, failures.keys(), remote, tip.height)
         txids = tuple(tx.txid() for tx in wanted[key])
@@ -319,18 +319,18 @@ def _note_refusals(
             refused.pop(coin, None)
 
 
-def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, ChainFault]:
+def _offer_all(sender: Sender, txs: Sequence[Tx]) -> dict[bytes, ChainFault]:
     """Broadcast transactions, parents first, and return by txid why any were not taken.
 
     A commitment's fee is fixed, so a full mempool takes it only together with its anchor child.
     """
     by_txid = {tx.txid(): tx for tx in txs}
-    failures = {txid: failure for txid, tx in by_txid.items() if (failure := _offer(source, tx))}
+    failures = {txid: failure for txid, tx in by_txid.items() if (failure := _offer(sender, tx))}
     for txid, child in by_txid.items():
         if txid in failures and (parent_txid := child.inputs[0].txid) in failures:
             failures[txid] = failures[parent_txid]  # its own would only say that the parent is missing
             with suppress(ChainFault):
-                source.offer_package(by_txid[parent_txid].to_bytes(), child.to_bytes())
+                sender.offer_package(by_txid[parent_txid].to_bytes(), child.to_bytes())
                 del failures[parent_txid], failures[txid]
     return failures
 
@@ -341,10 +341,10 @@ def _is_due(offer: Attempt | None, tip: Tip, txs: Sequence[Tx], now_s: float) ->
     return offer.is_due_again(now_s)
 
 
-def _offer(source: Source, tx: Tx) -> ChainFault | None:
+def _offer(sender: Sender, tx: Tx) -> ChainFault | None:
     """Broadcast a transaction, and return why it was not taken, or None."""
     try:
-        source.offer(tx.to_bytes())
+        sender.offer(tx.to_bytes())
     except ChainFault as fault:
         return fault
     return None

@@ -1,0 +1,112 @@
+"""Connects to Bitcoin nodes with encryption (BIP 324), and decides when to do without it."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Container, Iterable, Iterator
+from enum import Enum, auto
+
+from btclib.p2p import magic_from_network
+
+from chain.connection import Address, HandshakeFailed, PeerConnection
+from chain.connector import Connector, is_exposed
+from chain.encrypted import EncryptedTransport
+from chain.source import ChainFault, Reporter
+from chain.transport import ClearTransport
+from taproot import Network
+
+Dialed = tuple[Address, PeerConnection | ChainFault]
+
+_MOST_REFUSALS = 5
+"""After this many failed handshakes, each of which may time out, somebody is taken to block them all."""
+
+_THROTTLED_S = 0.6
+"""btcd refuses more than two encrypted handshakes a second from one network."""
+
+
+class Fallback(Enum):
+    """When a node that fails the encrypted handshake is connected to in the clear."""
+
+    AT_ONCE = auto()
+    LAST = auto()
+    """Only once several have failed it, or no other address is left."""
+    NEVER = auto()
+
+
+class NotEncrypted(ChainFault):
+    """Nodes were reached, but they failed the encrypted handshake, and no fallback is allowed."""
+
+
+class Dialer:
+    """Opens connections to the nodes of one network."""
+
+    def __init__(self, network: Network, connector: Connector, reporter: Reporter) -> None:
+        self._network = network
+        self._connector = connector
+        self._reporter = reporter
+        self._warned: set[Address] = set()
+
+    def dial(
+        self,
+        addresses: Iterable[Address],
+        fallback: Fallback,
+        *,
+        relay: bool,
+        known_clear: Container[Address] = (),
+    ) -> Iterator[Dialed]:
+        """Connect to one address at each step, and yield it with the connection, which the caller closes, or the fault.
+
+        No time is spent on an encrypted handshake with those in `known_clear`.
+        """
+        refused = deque[Address]()
+        refusals_left = 1 if fallback is Fallback.AT_ONCE else _MOST_REFUSALS
+        for address in addresses:
+            result = self._connect(address, is_encrypted=address not in known_clear, relay=relay)
+            if address in known_clear or not isinstance(result, HandshakeFailed):
+                yield address, result
+                continue
+            refused.append(address)
+            refusals_left -= 1
+            if refusals_left > 0:
+                continue
+            if fallback is Fallback.NEVER:
+                break
+            yield from self._fall_back(refused, relay=relay)
+        if fallback is not Fallback.NEVER:
+            yield from self._fall_back(refused, relay=relay)
+        elif refused:
+            text = (
+                "no public Bitcoin node accepted an encrypted connection (BIP 324), so the payment waits; "
+                "try another network, or name a node that you trust with `assent chain use HOST:PORT`"
+            )
+            yield refused[-1], NotEncrypted(text)
+
+    def warn_if_clear(self, peer: PeerConnection) -> None:
+        """Warn, once for each node, if others can read this connection."""
+        if peer.is_readable and peer.address not in self._warned:
+            self._warned.add(peer.address)
+            self._reporter.warn(
+                f"the connection to {peer.where} is not encrypted, so others can see its blocks and transactions; "
+                "the node lacks BIP 324 (v2transport=1), or this network blocks it"
+            )
+
+    def _fall_back(self, refused: deque[Address], *, relay: bool) -> Iterator[Dialed]:
+        while refused:
+            address = refused.popleft()
+            result = self._connect(address, is_encrypted=False, relay=relay)
+            if isinstance(result, PeerConnection) and result.offers_encryption and is_exposed(address[0]):
+                time.sleep(_THROTTLED_S)
+                retried = self._connect(address, is_encrypted=True, relay=relay)
+                if isinstance(retried, PeerConnection):
+                    result.close()
+                    result = retried
+            yield address, result
+
+    def _connect(self, address: Address, *, is_encrypted: bool, relay: bool) -> PeerConnection | ChainFault:
+        magic = magic_from_network(self._network.value)
+        transport = EncryptedTransport.fresh(magic) if is_encrypted else ClearTransport(magic)
+        try:
+            return PeerConnection(*address, self._network, transport, relay=relay, connector=self._connector)
+        except ChainFault as fault:
+            return fault
