@@ -118,6 +118,7 @@ def test_planted_java_gives_no_build(tmp_path, code, reason):
         ('allowBackup="false"', 'allowBackup="true"', "allowBackup=true"),
         ('android:dataExtractionRules="@xml/no_backup"', "", "application"),
         ('minSdkVersion="31"', 'minSdkVersion="30"', "minSdkVersion=30"),
+        ('targetSdkVersion="34"', 'targetSdkVersion="37"', "targetSdkVersion=37"),
         ('<uses-permission android:name="android.permission.USE_BIOMETRIC"/>', "", "USE_BIOMETRIC"),
         ("</manifest>", "", "not valid XML"),
     ],
