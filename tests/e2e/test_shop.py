@@ -197,3 +197,16 @@ def test_home_and_either_other_signer_spend_the_tills_deposits(
     assert home.end() == 0, home.screen
     assert shop("till", "balance")["available_sats"] == shop("home", "balance")["available_sats"]
     shop(away, "run", "--background", *shop.key(away))
+
+
+def test_a_till_that_was_off_stops_once_two_nodes_have_marked_the_wallet(shop: Shop) -> None:
+    shop("till", "stop")
+    for name in ("laptop", "spare"):
+        shop(name, "wallet", "retire", "--wallet", "savings", *shop.key(name))
+    assert shop("laptop", "address", exits=2)["error"]["code"] == "wallet-moved"
+    known = shop("till", "receive", "--key", "web-1")["address"]
+    shop("till", "run", "--background", *shop.key("till"))
+    eventually(lambda: shop("till", "wallets")["wallets"][0]["is_moved"])
+    assert shop("till", "receive", "--key", "web-1", exits=2)["error"]["code"] == "wallet-moved"
+    shop("till", "wallet", "reopen", "--wallet", "savings")
+    assert shop("till", "receive", "--key", "web-1")["address"] == known
