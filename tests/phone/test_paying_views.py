@@ -298,6 +298,14 @@ def test_each_address_comes_from_the_first_device(at, looked):
     looked(at.phone, "receive-unreserved")
 
 
+def test_a_moved_wallet_shows_no_address_although_the_first_device_hands_one_out(at, monkeypatch):
+    monkeypatch.setattr("cluster.admin.app_views.is_moved", lambda board, wallet: True)
+    at.worker.acts["new-address"] = lambda **_: {"index": 3, "is_reserved": True}
+    at.phone.press("Receive")
+    at.phone.reads("This wallet has been moved")
+    assert "Show one that may be used" not in at.phone.text
+
+
 def test_another_payee_gets_nothing_that_was_filled_in_for_the_first(at):
     link = {"to": MINER, "sats": 5_000, "name": "Landlord", "note": "May"}
     at.worker.acts["read-payee"] = lambda to, **_: link if to == "link" else {"to": to}
