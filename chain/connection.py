@@ -8,6 +8,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from btclib.exceptions import BTClibException
 from btclib.p2p import (
@@ -23,8 +24,10 @@ from btclib.p2p import (
 
 from chain.connector import DIRECT, Connector, is_exposed, join_address
 from chain.source import ChainFault
-from chain.transport import Transport
 from taproot import Network
+
+if TYPE_CHECKING:
+    from chain.transport import Transport
 
 PORTS = {Network.MAINNET: 8333, Network.TESTNET4: 48333, Network.SIGNET: 38333, Network.REGTEST: 18444}
 
