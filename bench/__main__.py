@@ -32,6 +32,7 @@ PARTS = (
     "payments",
     "dashboard",
     "electrum",
+    "encryption",
     "service",
     "withdrawals",
     "store",
