@@ -36,6 +36,7 @@ from cluster.errors import ClusterError, UsageError
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_role
+from cluster.process.control_socket import process_at
 
 __all__ = ["notify", "offer_notifications"]
 
@@ -127,7 +128,10 @@ def notify_test(call: Call) -> None:
 @common
 @with_log_format
 @click.option(
-    "--parent", type=int, hidden=True, help="Stop when the parent process, which has this id, ends."
+    "--parent",
+    type=int,
+    hidden=True,
+    help="Stop once the parent, which has this id, and the node have ended.",
 )
 def notify_run(call: Call, *, parent: int | None) -> None:
     """Run only the notifier, until Ctrl-C or SIGTERM.
@@ -143,9 +147,13 @@ def notify_run(call: Call, *, parent: int | None) -> None:
     )  # `assent run` blocks signals before it starts its children
     log, datadir = Log("notifier"), call.locate(may_be_pending=True)
     log.info("started")
-    run_notifier(
-        partial(_log, log), datadir, lambda seconds: stop.wait(seconds) or parent not in {None, os.getppid()}
-    )
+
+    def pause(seconds: float) -> bool:
+        # A node outlives a killed `assent run`, and must not sign without its notifier.
+        is_orphan = parent not in {None, os.getppid()}
+        return (is_orphan and not process_at(datadir.control_socket)) or stop.wait(seconds)
+
+    run_notifier(partial(_log, log), datadir, pause)
 
 
 def offer_notifications(call: Call, datadir: DataDir) -> None:

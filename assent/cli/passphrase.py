@@ -11,6 +11,7 @@ from assent._device.directory.locating import find_lone_oracle
 from assent._device.keys.passphrase import change_passphrase
 from assent.cli.call import Call, PassphraseSource, common, passphrase_options
 from assent.cli.options import kdf_memory_option
+from cluster.process.control_socket import process_at
 
 __all__ = ["passphrase"]
 
@@ -38,3 +39,7 @@ def passphrase(call: Call, *, new_passphrase_file: Path | None, kdf_memory: int 
     new = call.new_passphrase(source=PassphraseSource(new_passphrase_file))
     changed = change_passphrase(datadir, seed, old, new, cost)
     call.output.give({"changed": [str(party.path) for party in changed]}, "the passphrase was changed")
+    if process_at(datadir.control_socket):
+        call.output.talk(
+            "restart this device soon, since `assent run` needs the new one to start a killed node again"
+        )

@@ -18,7 +18,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeHeard, ChangeProposed
 from cluster.protocol.records.freezes import FreezeReceived
-from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
+from cluster.protocol.records.journal import FrozenRecord, NoticeRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.members import ProposalSeen, Resumed, Suspended
 from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
@@ -61,6 +61,7 @@ _KINDS = frozenset(
         "statement",
         "proposal-ended",
         "payee-statement",
+        "notice",
         UNREQUESTED_SPEND,
     }
 )
@@ -114,6 +115,8 @@ def _logged(node: Node, record: Record, now: Now) -> NewsItem | None:
             return ended_policy(entry, wallet)
         case StatementKept() | ProposalEnded() | PayeeStatement():
             return payee_item(node, entry, now)
+        case NoticeRecord():
+            return _policy_notice(entry, wallet)
         case UnrequestedSpend():
             return _unrequested_spend(entry, wallet)
     kind, text = _restriction(node, entry, wallet)
@@ -136,6 +139,13 @@ def _restriction(node: Node, entry: Body, wallet: str | None) -> tuple[str, str]
             return "resumption", f"node {me} ended its suspension of {name_of(member)}"
     assert isinstance(entry, ThawedRecord)  # the last of `_KINDS`
     return "thaw", f"node {me} ended its own freeze of wallet {wallet}"
+
+
+def _policy_notice(notice: NoticeRecord, wallet: str | None) -> NewsItem:
+    """Return one item for a request that rules with `notify` match. Their own words may quote the request."""
+    request_id = notice.request_id.hex()
+    text = f"Wallet {wallet}: a rule with `notify` has matched request {request_id[:16]}. See: assent status"
+    return NewsItem("policy-notice", request_id, wallet, notice.at_ms, text)
 
 
 def _unrequested_spend(spend: UnrequestedSpend, wallet: str | None) -> NewsItem:

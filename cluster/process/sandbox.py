@@ -1,4 +1,4 @@
-"""Lets a network-facing process give up read access to other secrets on the machine before it listens.
+"""Lets a network-facing process give up access to the files of the other processes before it listens.
 
 It uses Linux's Landlock, which has only allow rules. To hide a path, every other entry of each of the path's
 ancestor directories is allowed.
@@ -8,17 +8,21 @@ from __future__ import annotations
 
 import ctypes
 import os
+import stat
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from cluster.io.presence import exists
 
-__all__ = ["deny_reading"]
+__all__ = ["deny_reading", "deny_writing"]
 
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
 """Landlock's system call numbers, which are the same on every architecture."""
 
-_READ_FILE = 1 << 2
+_WRITE_FILE, _READ_FILE = 1 << 1, 1 << 2
+_CHANGE_DIRECTORY = 1 << 4 | 1 << 5 | 1 << 7 | 1 << 8 | 1 << 12
+"""Removing a directory or a file, and making a directory, a file or a symbolic link. Renaming needs both."""
+
 _PATH_BENEATH = 1
 _PR_SET_NO_NEW_PRIVS = 38
 
@@ -36,18 +40,27 @@ def deny_reading(*hidden: Path) -> str:
 
     The restriction covers only this thread and those it starts, so call this before starting any thread.
     """
+    return _deny(_READ_FILE, hidden)
+
+
+def deny_writing(*protected: Path) -> str:
+    """Like `deny_reading`, for changes. No entry can be made or removed directly in a directory above them either."""
+    return _deny(_WRITE_FILE | _CHANGE_DIRECTORY, protected)
+
+
+def _deny(access: int, hidden: Sequence[Path]) -> str:
     hidden_paths = tuple(path.resolve() for path in hidden if exists(path))
     libc = ctypes.CDLL(None, use_errno=True)
     if not hidden_paths:
         return ""
     if not hasattr(libc, "prctl"):
         return "the sandbox needs Linux"
-    rules = libc.syscall(_CREATE_RULESET, ctypes.byref(ctypes.c_uint64(_READ_FILE)), ctypes.c_size_t(8), 0)
+    rules = libc.syscall(_CREATE_RULESET, ctypes.byref(ctypes.c_uint64(access)), ctypes.c_size_t(8), 0)
     if rules < 0:
         return f"this system has no Landlock ({_reason()})"
     try:
         for path in _allowed_paths(Path("/"), hidden_paths):
-            _allow(libc, rules, path)
+            _allow(libc, rules, path, access)
         if libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) or libc.syscall(_RESTRICT_SELF, rules, 0):
             return _reason()
     except OSError as error:
@@ -73,13 +86,14 @@ def _allowed_paths(directory: Path, hidden: Sequence[Path]) -> Iterator[Path]:
                 yield path
 
 
-def _allow(libc: ctypes.CDLL, rules: int, path: Path) -> None:
+def _allow(libc: ctypes.CDLL, rules: int, path: Path, access: int) -> None:
     try:
         descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
     except FileNotFoundError:
         return  # it was deleted after the directory was listed
     try:
-        rule = _Beneath(_READ_FILE, descriptor)
+        is_directory = stat.S_ISDIR(os.fstat(descriptor).st_mode)
+        rule = _Beneath(access if is_directory else access & ~_CHANGE_DIRECTORY, descriptor)
         if libc.syscall(_ADD_RULE, rules, _PATH_BENEATH, ctypes.byref(rule), 0):
             raise OSError(ctypes.get_errno(), _reason())
     finally:

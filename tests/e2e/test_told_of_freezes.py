@@ -86,6 +86,9 @@ def test_every_killed_child_is_restarted_and_that_is_said(devices, ntfy):
     [notifier] = (pid for pid in children if b"\0notify\0" in Path(f"/proc/{pid}/cmdline").read_bytes())
     os.kill(notifier, signal.SIGKILL)
     told(ntfy, "The notifier was killed")
+    os.kill(parent_of(process_at(home.control_socket)), signal.SIGKILL)
+    assert devices.run("home", "freeze").returncode == 0
+    told(ntfy, "was frozen at home")
     assert "coordinator" in devices.run("home", "stop").stdout
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Mapping
+from functools import partial
 
 from assent._client.settings.service_config import Url
 from chain.connector import Connector
@@ -45,7 +46,6 @@ class Poster:
         self._address = Address(url.is_tls, url.host, url.port, path="")
         self._connection: HttpConnection | None = None
         self._connector, self._used_at = Connector(), 0.0
-        self._has_connected = False
 
     def post(self, body: bytes, headers: Mapping[str, str]) -> None:
         """Send a request. Raise NotDelivered unless a short 2xx reply arrives in time."""
@@ -53,7 +53,7 @@ class Poster:
         try:
             status, _ = connection.post(self._url.target, body, all_headers, _MAX_REPLY_BYTES)
         except StoreUnavailable as error:
-            failure = NotConfirmed if self._has_connected else NotDelivered
+            failure = NotConfirmed if connection.has_sent else NotDelivered
             raise failure(str(error).removeprefix(f"{self._address.url}: ")) from None
         self._used_at = time.monotonic()
         if 300 <= status < 400:
@@ -75,13 +75,14 @@ class Poster:
         connector = Connector(read_config(self._datadir).socks)
         if self._connection is None or connector != self._connector:
             timeout_s, self._connector = connector.timeout_s(self._url.host, _TIMEOUT_S), connector
-            self._connection = HttpConnection(self._address, timeout_s=timeout_s, connect=self._connect)
+            self._connection = HttpConnection(
+                self._address, timeout_s=timeout_s, connect=partial(_connect, connector)
+            )
         return self._connection
 
-    def _connect(self, host: str, port: int, timeout_s: float) -> socket.socket:
-        self._has_connected = False
-        connection = self._connector.connect(host, port, timeout_s)
-        # Otherwise each body waits until the server acknowledges the headers, which it delays by 40 ms.
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._has_connected = True
-        return connection
+
+def _connect(connector: Connector, host: str, port: int, timeout_s: float) -> socket.socket:
+    connection = connector.connect(host, port, timeout_s)
+    # Otherwise each body waits until the server acknowledges the headers, which it delays by 40 ms.
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return connection

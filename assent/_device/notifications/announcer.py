@@ -53,6 +53,10 @@ class Announcer:
     known: Announced
     now_ms: int
 
+    def __post_init__(self) -> None:
+        if self.known.since_ms > self.now_ms + _HOUR_MS:  # the clock was far ahead, and has been corrected
+            self.known.since_ms = self.now_ms - 24 * _HOUR_MS
+
     def tell_news(self, news: News, own_client: str) -> None:
         """Queue the items in a part of the node's log, and move past it. `own_client` runs on this device."""
         known = self.known

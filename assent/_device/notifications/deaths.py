@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar
@@ -11,11 +12,11 @@ from msgspec import DecodeError, json
 from assent.events import Event, Level
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.io.storage.files import read_private, write_private
+from cluster.io.storage.files import read_private
 
-__all__ = ["Death", "note_death", "read_deaths"]
+__all__ = ["Death", "note_deaths", "read_deaths"]
 
-_KEPT = 20
+_KEPT, _FILE_BYTES = 20, 4096
 _NAMES = {"client": "wallet service"}
 
 
@@ -45,10 +46,14 @@ def read_deaths(home: DataDir) -> list[Death]:
     return []
 
 
-def note_death(home: DataDir, death: Death) -> None:
-    """Add a death to the list, unless the disk is full."""
-    with suppress(ClusterError):
-        write_private(_file(home), json.encode([*read_deaths(home), death][-_KEPT:]))
+def note_deaths(home: DataDir, *deaths: Death) -> None:
+    """Add to the list. The file keeps its size and its place, so that a call with none prepares for a full disk."""
+    data = json.encode([*read_deaths(home), *deaths][-_KEPT:]).ljust(_FILE_BYTES)
+    with (
+        suppress(OSError),
+        open(os.open(_file(home), os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600), "wb") as file,
+    ):
+        file.write(data)
 
 
 def _file(home: DataDir) -> Path:

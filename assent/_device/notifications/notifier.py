@@ -175,7 +175,9 @@ class Notifier:
 
     def _tell_news(self, node: DataDir, now_ms: int) -> None:
         members, client = _ask(node, ListMembers()), self._device.client
-        own_client = "" if client is None else read_config(client).name
+        own_client = ""
+        with self._reporting("client"):
+            own_client = "" if client is None else read_config(client).name
         news_from = cache(lambda first, mark: _ask(node, GetNews(first, mark)))
         for served in self._served.values():
             announcer = Announcer(served.destination, served.known, now_ms)

@@ -102,6 +102,8 @@ class Outbox:
         with self._changing():
             self._remove(message)
             known.trouble = ""
+            for postponed in known.waiting:  # the cause may have been an outage, which has ended
+                postponed.due_ms = 0
         return True
 
     def _next(self, now_ms: int) -> Message | None:

@@ -148,9 +148,9 @@ def destinations_of(device: NotifyingDevice, *, sees_desktop: bool | None = None
         own = _read(device.home)
     except ClusterError as error:
         faults.append(error)
-    taken = {destination.id for destination in found}
     listed = _listed(Source.OWN, own.entries, device.home, notify_file(device.home))
-    found = [*(destination for destination in listed if destination.id not in taken), *found]
+    taken = {destination.id for destination in listed}
+    found = [*listed, *(destination for destination in found if destination.id not in taken)]
     if own.desktop and device.node is not None and (has_desktop() if sees_desktop is None else sees_desktop):
         found.append(_desktop(device.home))
     return Destinations(tuple(found), tuple(faults))

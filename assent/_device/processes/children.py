@@ -13,11 +13,12 @@ from contextlib import suppress
 from assent._client.members.news import members_if_known
 from assent._device.newcomers.pending import enter_if_admitted, is_equipped
 from assent._device.notifications.deaths import Death
-from assent._device.notifications.presence import is_notifier_running
+from assent._device.notifications.presence import is_notifier_running, notify_file
 from assent._device.notifications.settings import NotifyingDevice, destinations_of
 from assent._device.processes.processes import ServiceEnded, is_ready, restart_socket
 from assent.events import Progress
 from cluster.errors import AuthenticationError, ClusterError, StateError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import MAX_CLIENTS, process_at
 from cluster.process.unix_sockets import clear_stale, listen
@@ -103,6 +104,7 @@ class PartyChild(Child):
         super().__init__(progress, role, spawn)
         self._party = party
         self._has_been_ready, self._tries_left = False, 0
+        self._failure = ""
         self._marker: socket.socket | None = None
 
     @property
@@ -123,6 +125,11 @@ class PartyChild(Child):
         self._has_been_ready = super().is_ready()
         return self._has_been_ready
 
+    def report_failure(self) -> None:
+        """Say that the device stops because of this process, if it has failed."""
+        if self._failure:
+            self._report(self._failure)
+
     def close(self) -> None:
         """Remove the socket by which `assent stop` finds the supervisor during a restart."""
         if self._marker is not None:
@@ -139,9 +146,10 @@ class PartyChild(Child):
             self._tries_left -= 1
             self._start_later("")
         else:
-            self.exit_code = code
-            if _is_kill(code) or (self._has_been_ready and _how(code)):
-                self._report(_how(code))
+            # The passphrase may have changed since the start. A service manager has the new one, but gives up at 7.
+            is_stale = self.role == "node" and self._tries_left and code == AuthenticationError.exit_code
+            self.exit_code = 1 if is_stale else code
+            self._failure = _how(code) if self._has_been_ready or _is_kill(code) else ""
 
     def _mark(self) -> None:
         if self._marker is None:
@@ -183,7 +191,9 @@ class NotifierChild(Child):
     def _may_start(self) -> bool:
         try:
             device = NotifyingDevice.of(self._datadir)
-            return bool(destinations_of(device).usable) and not is_notifier_running(device.home)
+            found = destinations_of(device)
+            has_work = found.usable or (found.faults and exists(notify_file(device.home)))  # it logs a fault
+            return bool(has_work) and not is_notifier_running(device.home)
         except ClusterError:
             return False  # config.yaml is being edited
 

@@ -15,7 +15,7 @@ from cluster.process.config import read_config
 from cluster.process.coordinator_watches import OpenPhones
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
-from cluster.process.sandbox import deny_reading
+from cluster.process.sandbox import deny_reading, deny_writing
 
 __all__ = ["hide_device_secrets", "phone_services"]
 
@@ -39,6 +39,9 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
         paths.append(Path(runtime))  # the tokens of unlocked terminals
     own = datadir.path.resolve()
     fault = deny_reading(*(path for path in paths if not own.is_relative_to(path.resolve())))
+    # Their settings can name commands, which the notifier and the wallet service run outside this sandbox.
+    settings = (party.path for node in nodes for party in (node, node.beside("client")))
+    fault = fault or deny_writing(*(path for path in settings if not own.is_relative_to(path.resolve())))
     # Separately, so that a login in a directory that cannot be listed does not leave the seed readable.
     return fault or deny_reading(*logins)
 

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from assent._client.members.known import node_beside
 from assent._device.directory.locating import RETIRED
-from assent._device.notifications.deaths import Death, note_death
+from assent._device.notifications.deaths import Death, note_deaths
 from assent._device.processes.children import Child, NotifierChild, PartyChild, ServiceChild, Spawn
 from assent._device.processes.processes import STOP_S, ServiceEnded, parties_of
 from assent._device.processes.program import program, started
@@ -96,7 +96,8 @@ def _run(
     """Run the device's processes. Return None if they were stopped for a node's successor to take over."""
     needs_retired = is_renewing(datadir) and advance(progress, datadir, read_passphrase())
     parties = parties_of(datadir)
-    report = partial(_report, progress, node_beside(datadir) or datadir)
+    home = node_beside(datadir) or datadir
+    report = partial(_report, progress, home)
     client = parties.pop("client", None) if len(parties) > 1 else None
     children, service = _children(report, parties, client, read_passphrase())
     helpers: list[Child] = [*service]
@@ -105,6 +106,7 @@ def _run(
         if read_role(datadir) == "coordinator"
         else [NotifierChild(report, partial(_notifier, datadir), datadir)]
     )
+    note_deaths(home)
     for number in _WAKE_SIGNALS:
         signal.signal(number, lambda number, frame: None)  # an ignored signal would not wake `sigwait`
     signal.pthread_sigmask(signal.SIG_BLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
@@ -116,9 +118,17 @@ def _run(
         helpers += _retired(report, datadir, read_passphrase()) if needs_retired else []
         with watching(progress, datadir) as due:
             signal_number = _wait(children, [*helpers, *notifier], due.is_set)
+        _terminate([*children, *helpers])
+        ended = _outcome(datadir, signal_number, children)
+        for child in children if ended is not None else ():
+            child.report_failure()
+        return ended
     finally:
         _terminate([*children, *helpers])
         _terminate(notifier)  # last, so that it can tell why the others have stopped
+
+
+def _outcome(datadir: DataDir, signal_number: int, children: Sequence[Child]) -> DeviceExit | None:
     if signal_number == signal.SIGALRM:
         return None
     if signal_number != signal.SIGCHLD:
@@ -132,7 +142,7 @@ def _run(
 
 def _report(progress: Progress, home: DataDir, event: Event) -> None:
     if isinstance(event, Death):
-        note_death(home, event)
+        note_deaths(home, event)
     progress(event)
 
 

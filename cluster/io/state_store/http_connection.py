@@ -51,6 +51,8 @@ class HttpConnection:
         self._connect = connect
         self._reply_byte_s = 1 / SLOWEST_BYTES_S if has_large_replies else 0.0
         self.address = address
+        self.has_sent = False
+        """Whether the server may have had the last request."""
         self.content_type = self.location = ""
         """The Content-Type and the Location of the last reply."""
         self._timeout_s = timeout_s
@@ -79,7 +81,7 @@ class HttpConnection:
     def _request(
         self, method: str, path: str, body: bytes | None, headers: Mapping[str, str], max_reply: int
     ) -> tuple[int, bytes]:
-        is_reused = self._connection is not None
+        is_reused, self.has_sent = self._connection is not None, False
         deadline = time.monotonic() + self._timeout_s + len(body or b"") / SLOWEST_BYTES_S
         try:
             try:
@@ -111,6 +113,7 @@ class HttpConnection:
         assert connection.sock is not None  # it is connected
         connection.sock.settimeout(max(0.001, deadline - time.monotonic()))
         connection.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES, self._reply_byte_s)
+        self.has_sent = True
         connection.request(method, self.address.path + path, body=body, headers=dict(headers))
         reply = connection.getresponse()
         self.content_type = reply.getheader("Content-Type", "")

@@ -37,6 +37,7 @@ def test_the_coordinator_gives_up_the_logins(tmp_path: Path, monkeypatch: pytest
         datadir.config_file.write_bytes(write_config(settings))
     hidden: set[Path] = set()
     monkeypatch.setattr(coordinator, "deny_reading", lambda *paths: hidden.update(paths) or "")
+    monkeypatch.setattr(coordinator, "deny_writing", lambda *paths: "")
     assert coordinator.hide_device_secrets(node.beside("coordinator"), ["regtest", "signet"]) == ""
     assert hidden >= {node.path, Path("/srv/node"), Path("/srv/key"), Path.home() / ".pgpass"}
     assert hidden.isdisjoint({Path("/etc/key"), Path("/srv/ca")})

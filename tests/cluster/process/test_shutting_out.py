@@ -48,6 +48,39 @@ def test_only_what_is_hidden_cannot_be_read(tmp_path: Path) -> None:
     assert done.stdout == f"''\n{says}{says}"
 
 
+WRITES = """
+import os, sys
+from pathlib import Path
+from assent._device.processes.coordinator import hide_device_secrets
+from cluster.io.storage.datadir import DataDir
+root = Path(sys.argv[1])
+assert hide_device_secrets(DataDir(root / "coordinator", "regtest"), ["regtest"]) == ""
+for name, act in {
+    "new": lambda: (root / "regtest/notify.yaml").write_text("x"),
+    "old": lambda: (root / "client/regtest/service.yaml").write_text("x"),
+    "link": lambda: (root / "regtest/notify.yaml").symlink_to(root / "coordinator/regtest/own"),
+    "rename": lambda: (root / "regtest").rename(root / "other"),
+    "own": lambda: (root / "coordinator/regtest/own").write_text("x"),
+}.items():
+    try:
+        act()
+        print(name)
+    except PermissionError:
+        pass
+"""
+
+
+@pytest.mark.skipif(not HAS_LANDLOCK, reason="this system has no Landlock")
+def test_a_coordinator_cannot_give_the_notifier_a_command(tmp_path: Path) -> None:
+    for name in ("regtest", "client/regtest", "coordinator/regtest"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "client/regtest/service.yaml").touch()
+    done = subprocess.run(
+        [sys.executable, "-c", WRITES, tmp_path], capture_output=True, text=True, check=True
+    )
+    assert done.stdout == "own\n"
+
+
 def test_nothing_to_hide(tmp_path: Path) -> None:
     from cluster.process.sandbox import deny_reading
 

@@ -263,9 +263,8 @@ def test_a_payment_that_only_waits_for_a_delay_is_announced(tmp_path):
     )
     world = SupplierWorld(delaying)
     service = Service(world, tmp_path)
-    world.request(world.wallet, payment(world.wallet, script=address_to_script(ACME, Network.REGTEST)))
-    world.settle(8_000)
-    assert service.once() == ["payment-delayed"]
+    asks(world)
+    assert service.once() == ["policy-notice", "payment-delayed"]
 
 
 def asks(world):
@@ -280,7 +279,7 @@ def test_a_request_for_the_owner_is_told_after_a_moment_and_again_before_it_expi
     world = SupplierWorld(asking)
     service = Service(world, tmp_path)
     ticket = asks(world)
-    assert service.look() == []
+    assert service.look() == ["policy-notice"]
     world.settle(10_000)
     assert service.once() == ["approval-needed"]
     assert f"assent approve {ticket.request_id.hex()[:16]}" in service.sent[0]["text"]
@@ -328,6 +327,27 @@ def test_what_the_wallet_service_of_0_15_has_told_is_not_repeated(world, tmp_pat
     }
     write_private(service.client.path / "announced.json", json.dumps(old).encode())
     state_file(service.home).unlink()
+    assert service.once() == ["suspension"]
+
+
+def test_a_rule_with_notify_is_told_once_without_its_words(world, service):
+    asks(world)
+    assert service.once() == ["policy-notice"]
+    assert "sat" not in service.sent[0]["text"]
+
+
+def test_a_clock_that_was_once_far_ahead_silences_nothing(world, service):
+    real = world.now
+    with patch.object(world, "now", real.__replace__(wall_ms=real.wall_ms + 365 * DAY_MS)):
+        service.look()
+    world.suspend("ivy", "node0")
+    assert service.once() == ["suspension"]
+
+
+def test_a_fault_in_the_clients_settings_silences_nothing(world, tmp_path):
+    service = Service(world, tmp_path, client="till")
+    service.client.config_file.write_text("role: [")
+    world.suspend("ivy", "node0")
     assert service.once() == ["suspension"]
 
 

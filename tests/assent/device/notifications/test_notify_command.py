@@ -137,6 +137,8 @@ def test_a_destination_that_a_standby_has_from_its_writer_is_not_its_own(home):
     assert codes(home) == []
     write_private(client.store_role_file, b"{}")
     assert codes(home) == ["nobody-notified"]
+    write_private(notify_file(home), service_file(client).read_bytes())
+    assert codes(home) == []
 
 
 def test_a_node_with_a_new_seed_phrase_keeps_its_destinations(home, types, tmp_path):

@@ -71,6 +71,16 @@ def test_a_message_that_is_never_confirmed_holds_up_no_other_and_is_sent_only_a_
     assert (destination.tried.count("odd"), destination.accepted[1:]) == (7, ["messages-dropped"])
 
 
+def test_a_command_that_failed_for_hours_catches_up_once_it_works():
+    destination = Destination("proposal")
+    destination.failure = lambda kind: NotConfirmed
+    destination.run(8 * 60)
+    destination.failure = lambda kind: None
+    destination.known.queue(Message("trouble-ended", {}, ""))
+    destination.run(1)
+    assert destination.accepted == ["trouble-ended", "proposal"]
+
+
 def test_a_flood_pushes_out_only_its_own_kind_and_that_is_said():
     destination = Destination("policy-change", *["payment-delayed"] * 1_000, "freeze")
     assert len(destination.known.waiting) == MAX_WAITING
@@ -94,8 +104,13 @@ def test_only_a_server_that_has_had_the_message_may_have_passed_it_on(tmp_path, 
     datadir.create()
     write_private(datadir.config_file, write_config(Config("node", "home", "regtest")))
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        for port, is_uncertain in ((free_port(), False), (silent.getsockname()[1], True)):
-            with closing(Poster(datadir, Url(False, "127.0.0.1", port, "/t"))) as poster:
+        port = silent.getsockname()[1]
+        for is_tls, at, is_uncertain in (
+            (False, free_port(), False),
+            (True, port, False),
+            (False, port, True),
+        ):
+            with closing(Poster(datadir, Url(is_tls, "127.0.0.1", at, "/t"))) as poster:
                 with pytest.raises(NotDelivered) as caught:
                     poster.post(b"", {})
                 assert isinstance(caught.value, NotConfirmed) == is_uncertain
