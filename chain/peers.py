@@ -8,15 +8,12 @@ from itertools import chain
 
 from chain.connection import Address, ConnectionLost, PeerConnection
 from chain.connector import Connector
-from chain.dialing import Dialed, Dialer, Fallback
+from chain.dialing import CLEAR_LIFE_S, Dialed, Dialer, Fallback
 from chain.discovery import PublicPeers, is_seed_name, same_netgroup
 from chain.source import ChainFault, Reporter
 from taproot import Network
 
 _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerblockfilters=1)"
-
-_CLEAR_LIFE_S = 3600.0
-"""A connection in the clear is given up after this, in case encryption works again."""
 
 
 class Peers:
@@ -45,7 +42,7 @@ class Peers:
     def new_round(self) -> None:
         """Forget which addresses were tried or failed, so that every address may be tried again."""
         for peer in list(self.connections):
-            if peer.is_readable and time.monotonic() - peer.opened_s > _CLEAR_LIFE_S:
+            if peer.is_readable and time.monotonic() - peer.opened_s > CLEAR_LIFE_S:
                 peer.close()
                 self.connections.remove(peer)
         self._untried = self._dial(self._addresses)
@@ -162,9 +159,9 @@ class Peers:
         A connection to a public node is in the clear only if `is_urgent`. That also covers the requests for
         evidence, which name the txid.
         """
-        fallback = Fallback.AT_ONCE if is_urgent or self._public is None else Fallback.NEVER
-        known_clear = {peer.address for peer in self.connections if is_urgent and not peer.is_encrypted}
-        for _, peer in self._dialer.dial(self._each_address(), fallback, relay=True, known_clear=known_clear):
+        ordinary = Fallback.AT_ONCE if self._public is None else Fallback.NEVER
+        fallback = Fallback.URGENT if is_urgent else ordinary
+        for _, peer in self._dialer.dial(self._each_address(), fallback, relay=True):
             if isinstance(peer, PeerConnection):
                 self._dialer.warn_if_clear(peer)
             yield peer

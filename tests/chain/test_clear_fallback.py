@@ -90,6 +90,55 @@ def test_an_urgent_transaction_leaves_if_the_block_begins_after_the_sync(interne
     assert any("tx" in peer.in_clear for peer in peers)
 
 
+def break_handshakes(peers):
+    """Have the peers offer encryption but fail its handshake. Return the list that gets each try."""
+    tries = []
+
+    def fail(cipher, aad):
+        tries.append(cipher)
+        raise HangUp
+
+    for peer in peers:
+        peer.transport = {"prelude": fail}
+    return tries
+
+
+def test_many_urgent_transactions_wait_for_one_failed_handshake_with_a_peer(internet):
+    [peer] = internet.peers(1)
+    urgent = internet.named(peer).sender(is_urgent=True)
+    tries = break_handshakes([peer])
+    for _ in range(3):
+        urgent.offer(RAW)
+    assert (len(tries), list(peer.accepted)) == (1, [TX.id])
+
+
+def test_an_urgent_transaction_is_encrypted_again_if_only_that_works(internet):
+    def version(payload):
+        del peer.answers["version"]
+        raise HangUp
+
+    [peer] = internet.peers(1, V1)
+    nodes = internet.named(peer)
+    peer.transport, peer.answers["version"] = {}, version
+    nodes.sender(is_urgent=True).offer(RAW)
+    assert TX.id in peer.accepted
+    assert "tx" not in peer.in_clear
+
+
+def test_blocked_payments_wait_for_one_handshake_each_and_leave_when_the_block_ends(internet):
+    peers = internet.peers(7)
+    ordinary = internet.public(*peers).sender(is_urgent=False)
+    tries = break_handshakes(peers)
+    for expected in (5, 6, 7):
+        with pytest.raises(NotEncrypted):
+            ordinary.offer(RAW)
+        assert len(tries) == expected
+    for peer in peers:
+        peer.transport = {}
+    ordinary.offer(RAW)
+    assert [peer.in_clear for peer in peers] == [[]] * 7
+
+
 def test_one_public_peer_that_encrypts_is_enough_for_a_payment(internet):
     [old], [new] = internet.peers(1, V1), internet.peers(1)
     internet.public(old, new).sender(is_urgent=False).send(RAW)
@@ -131,6 +180,6 @@ def test_a_lasting_connection_in_the_clear_is_replaced(internet, monkeypatch):
     [peer] = internet.peers(1, V1)
     nodes = internet.named(peer)
     peer.transport, heard = {}, list(peer.in_clear)
-    monkeypatch.setattr("chain.peers._CLEAR_LIFE_S", 0)
+    monkeypatch.setattr("chain.peers.CLEAR_LIFE_S", 0)
     assert nodes.follow().height == 3
     assert peer.in_clear == heard
