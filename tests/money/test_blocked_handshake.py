@@ -7,7 +7,7 @@ from worlds.paper_money import Pocket, a_home
 
 from chain.broadcast import PeerSender
 from chain.dialing import NotEncrypted
-from chain.source import SILENT
+from chain.source import SILENT, ChainFault
 
 
 @pytest.fixture(scope="module")
@@ -70,6 +70,28 @@ def test_a_cancellation_takes_the_parent_that_it_needs_and_no_other_payment(pock
     first, second = pool(pocket)
     assert first == parent["txid"]
     assert second != child["txid"]
+
+
+def test_a_round_sends_all_that_is_urgent_before_it_dials_for_a_payment(pocket):
+    def dial():
+        pooled_at_dials.append(len(pool(pocket)))
+        return [NotEncrypted("no node encrypts")]
+
+    coins = [coin["coin"] for coin in pocket("coins")["coins"]]
+    pocket("pay", MINER, "10_006sat", "--coins", coins[0])
+    parent = pocket("pay", MINER, "10_007sat", "--coins", coins[1])
+    [change] = [coin["coin"] for coin in pocket("coins")["coins"] if coin["coin"].startswith(parent["txid"])]
+    child = pocket("pay", MINER, "10_008sat", "--coins", change)
+    pocket("pay", MINER, "10_009sat", "--coins", coins[2])
+    pocket.node.sender = lambda *, is_urgent: PeerSender(lambda: [ChainFault("offline")], SILENT)
+    pocket("cancel", child["payment"]["id"], fails=9)
+    pocket.node.pool.clear()
+    pocket.node.mine([])
+    pooled_at_dials = []
+    pocket.node.offers_at_once = 100
+    pocket.node.sender = lambda *, is_urgent: pocket.node if is_urgent else PeerSender(dial, SILENT)
+    pocket("balance")
+    assert set(pooled_at_dials) == {2}, "the cancellation and its parent"
 
 
 def test_a_rescue_and_its_bump_leave(pocket):

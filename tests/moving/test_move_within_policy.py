@@ -12,6 +12,9 @@ from worlds.moving import MovingWorld
 from worlds.spends import STRANGER
 
 from assent._client.payments.order import Order
+from chain.broadcast import PeerSender
+from chain.dialing import NotEncrypted
+from chain.source import SILENT
 from cluster.protocol.records.payments import Origin
 from cluster.signer.node.owner_commands import Freeze, Thaw
 
@@ -279,3 +282,12 @@ def test_one_node_cannot_make_a_move_count_a_coin_as_frozen(solo):
     solo.answer("home", Freeze(solo.wallets["savings"].wallet_id))
     solo(*NOW, fails=5)
     assert solo("balance", "--wallet", "savings")["frozen_sats"] == 0
+
+
+def test_a_move_leaves_although_the_thief_blocks_the_encrypted_handshake(solo, monkeypatch):
+    refusing = PeerSender(lambda: [NotEncrypted("no node encrypts")], SILENT)
+    solo.earn(5_000_000)
+    monkeypatch.setattr(
+        "worlds.paper_chain.PaperChain.sender", lambda chain, *, is_urgent: chain if is_urgent else refusing
+    )
+    assert solo(*MOVE)["done"]

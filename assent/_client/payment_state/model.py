@@ -325,6 +325,10 @@ class Payment:
         """Return True for a cancellation, a refund or a rescue, which never waits for the state store."""
         return not attempt.pays or self.has_given_inputs
 
+    def races(self, attempt: Attempt) -> bool:
+        """Return True if somebody else may spend the coins first: for an urgent attempt, or a part of a move."""
+        return self.is_urgent(attempt) or is_move(self.record)
+
     def has_rate(self, attempt: Attempt, rate_kvb: int | None) -> bool:
         """Return True if an attempt was drafted at this fee rate, or if no rate is given.
 

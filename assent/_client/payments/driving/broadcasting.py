@@ -109,7 +109,7 @@ class Broadcaster:
         self._results: dict[bytes, ClusterError | None] = {}
         self._refreshed = loaded
         self._urgent: set[bytes] = set()
-        """The txids that may go to any peer in the clear: urgent attempts, and the ancestors that they need."""
+        """The txids that may go to any peer in the clear: attempts that race, and the ancestors that they need."""
 
     def resend_all(self, skip: Collection[bytes] = ()) -> None:
         """Broadcast every open payment, except those with the ids `skip` and those that another process is driving."""
@@ -133,11 +133,11 @@ class Broadcaster:
         """
         due = self._due(state, payments)
         for payment, attempt in due:
-            if payment.is_urgent(attempt):
+            if payment.races(attempt):
                 self._urgent |= {attempt.txid, *_ancestors(state, attempt)}
-        due.sort(
-            key=lambda signed: signed[1].txid not in self._urgent
-        )  # the others' failures may end the round
+        # These go first and alone, since the others may stall, and their failures may end the round.
+        due.sort(key=lambda signed: signed[1].txid not in self._urgent)
+        urgent_count = sum(attempt.txid in self._urgent for _, attempt in due)
         deadline = time.monotonic() + limit_s
         for position, (payment, attempt) in enumerate(due):
             if attempt.txid not in self._results and not self._is_own:
@@ -145,7 +145,8 @@ class Broadcaster:
                 if source is None or (position and self._is_over(deadline)):
                     continue
                 if not self._patient:
-                    group = dict(islice(self._ready(state, due[position:]), source.offers_at_once))
+                    alike = due[position:urgent_count] or due[position:]
+                    group = dict(islice(self._ready(state, alike), source.offers_at_once))
                     self._send_together(group)
             try:
                 self._with_parents(state, payment, attempt)

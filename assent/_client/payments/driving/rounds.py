@@ -19,7 +19,6 @@ from assent._client.payments.driving.driver import Driver
 from assent._client.payments.repeats.other_clients import look_at_other_clients
 from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
-from cluster.protocol.records.payments import PaymentKind
 
 __all__ = ["Action", "Rounds", "Step"]
 
@@ -33,8 +32,6 @@ _REQUESTS_IN_A_COMMIT = 10
 
 _MOST_ROUND_S = 1.0
 """How long a round starts further requests, and then further broadcasts. One of those can take seconds."""
-
-_URGENT = (PaymentKind.RESCUE, PaymentKind.REFUND)
 
 _QUIET_TRIES = 3
 """How often a step may fail for an ordinary reason before that is reported.
@@ -179,7 +176,7 @@ class Rounds:
     def _rank(self, step: Step) -> tuple[bool, bool, int]:
         """Put first what races another spender or has a channel's deadline, and then what was never sent."""
         payment, attempt = step.payment, step.attempt
-        is_urgent = payment.record.kind in _URGENT or payment.is_funding or not attempt.pays
+        is_urgent = payment.races(attempt) or payment.is_funding
         is_repeat = attempt.was_offered or attempt.request is not None
         return not is_urgent, is_repeat, self._retry_of(step).tries
 
