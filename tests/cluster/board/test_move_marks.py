@@ -88,6 +88,21 @@ def test_owners_see_the_old_wallet_and_a_rejected_successor_marks_nothing(world)
     assert not world.markers("coord") and not world.has_stopped("client")
 
 
+@pytest.mark.parametrize("named", ["itself", "a later wallet"])
+def test_a_proposal_marks_no_wallet_that_its_approvers_did_not_hold(world, named):
+    """Set-up approves by the charter alone, so its client could otherwise stop a new cluster's deposits."""
+    first, later = world.charter(1, "first"), world.charter(2, "later")
+    target = first if named == "itself" else later
+    with patch.object(world, "charter", side_effect=(first, later)):
+        with patch.object(world.client, "propose", partial(world.client.propose, succeeds=target.wallet_id)):
+            world.make_wallet(1, "first")
+        world.make_wallet(2, "later")
+    world.restart("node0")
+    world.settle(6_000)
+    assert target.wallet_id in world.node("node0").keygen.wallets
+    assert not markers(world.client.board, target.wallet_id)
+
+
 def test_one_node_stops_nobody_else_however_often_it_marks(world):
     sign(world, "node0", StatementKind.MOVED, 3, world.old.wallet_id)
     world.settle(6_000)

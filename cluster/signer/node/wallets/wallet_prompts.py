@@ -47,10 +47,9 @@ def prompt_for(
 
 
 def _move_lines(plan: WalletProposal, wallets: Mapping[bytes, Wallet]) -> tuple[str, ...]:
-    if plan.succeeds is None or plan.stage is Stage.MADE:
+    if plan.succeeds is None or plan.succeeds not in wallets or plan.stage is Stage.MADE:
         return ()
-    old = wallets.get(plan.succeeds)
-    name = f"{plan.succeeds.hex()[:16]}, which this node does not hold" if old is None else old.charter.name
+    name = wallets[plan.succeeds].charter.name
     return (
         f"it REPLACES wallet {name}: once it is made, clients and tills hand out no address of that wallet; "
         "reject it unless you mean to move those coins",

@@ -77,7 +77,10 @@ class WalletProposal:
     is_given_up: bool = False
     """A coordinator says that the proposal has failed. That is unverified, so it is only shown."""
     succeeds: bytes | None = None
-    """The id of the wallet whose coins the client wants to move into this one."""
+    """The id of the wallet whose coins are to move into this one, if this node held it when the proposal came.
+
+    No owner could judge any other id, and set-up approves by the charter alone.
+    """
 
     @property
     def digest(self) -> bytes:
@@ -109,7 +112,7 @@ class WalletProposals:
                     Stage.PROPOSED,
                     message.header.expires_at_ms,
                     request=(request,),
-                    succeeds=message.body.succeeds,
+                    succeeds=message.body.succeeds if message.body.succeeds in self._wallets else None,
                 )
             case CharterAnswered(charter_digest=subject, yes=yes):
                 self.all[subject].stage = Stage.AGREED if yes else Stage.DECLINED
