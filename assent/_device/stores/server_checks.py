@@ -12,7 +12,6 @@ from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.presence import exists
 from cluster.io.state_store.config import PostgresLocation, StoreLocation
 from cluster.io.state_store.findings import Seen, StoreFault
-from cluster.io.state_store.mark_file import marked_height
 from cluster.io.state_store.reading import look
 from cluster.io.storage.datadir import DataDir
 from cluster.process import state_mirror
@@ -95,7 +94,8 @@ def check_server(datadir: DataDir, location: StoreLocation, keys: Keys, progress
     store_id = state_mirror.sealer_of(location, keys).store_id
     with closing(state_mirror.open_postgres(location, store_id)) as store:
         server = StoreServer(store.where, store.is_verified)
-        is_in_use = read_config(datadir).state_store == location and marked_height(datadir.path) > 0
+        # The mark would not do: an interrupted renewal has deleted it, and a new seed has none yet.
+        is_in_use = read_config(datadir).state_store == location
         try:
             server = StoreServer(store.where, store.is_verified, *store.durability())
             if any(server.problems()) and not is_in_use:  # it may have a new address, or this disk may be old

@@ -10,7 +10,6 @@ from contextlib import closing, contextmanager
 from msgspec import Struct
 
 from assent._device.events import ForeignObjects, RenewalProgress, StoreExamined
-from assent._device.stores.server_checks import check_server
 from assent.events import Progress
 from cluster.errors import ConfigError, Refused, StateError
 from cluster.io.state_store import StateStore
@@ -161,10 +160,6 @@ class NodeStore:
         if result.foreign_objects:
             progress(ForeignObjects(result.foreign_objects))
         return result
-
-    def check_server(self, progress: Progress) -> None:
-        """Raise ConfigError if config.yaml names an unsafe store that is not in use yet."""
-        check_server(self.datadir, self._location, self._keys, progress)
 
     def renew(self, confirm: Callable[[int], bool], progress: Progress) -> StoreSummary:
         """Replace the contents of the state store (remote encrypted copy) with the node's local records.

@@ -19,7 +19,7 @@ from assent._device.stores.logins import (
     warn_of_shared_directory,
     warn_of_shared_login,
 )
-from assent._device.stores.server_checks import check_server
+from assent._device.stores.server_checks import check_server, warn_of_server
 from assent._device.stores.state_store import NodeStore, StoreSummary, store_error
 from assent.events import Progress, ignore
 from assent.node import Node
@@ -77,8 +77,7 @@ def renew_stores(
         if len(stores) > 1 and (checked := store.check(ignore)).good:
             results[role] = checked
         else:
-            if isinstance(store, NodeStore):  # a node's store can be chosen in config.yaml
-                store.check_server(progress)
+            warn_of_server(store.datadir, progress)
             results[role] = store.renew(confirm, progress)
             progress(Step(f"the {role}'s store is renewed"))
     return results

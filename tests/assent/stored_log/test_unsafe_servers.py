@@ -11,6 +11,7 @@ from worlds.standbys import QUICK, Computers
 from assent._client.keeping import uses_store
 from assent.cli.commands import run
 from cluster.io.state_store.config import PostgresLocation
+from cluster.io.state_store.mark_file import MARK_NAME
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
@@ -79,10 +80,18 @@ def test_a_new_store_on_another_machine_must_prove_its_name(at, reports, server,
     at("client", "store", "use", f"{far_login(server)}&sslmode=require", fails=UNSAFE)
 
 
-def test_a_renewal_fills_no_unverified_store_that_is_new(at, server):
+def test_an_interrupted_renewal_of_an_unverified_store_can_be_repeated(at, reports, server, authority):
     at.home.lay_down()
-    store_state_store(at.home.datadir, PostgresLocation(f"{far_login(server)}&sslmode=require"))
-    at("node0", "store", "renew", "--yes", fails=UNSAFE)
+    url = far_login(server)
+    at("node0", "store", "use", f"{url}&sslrootcert={authority}")
+    store_state_store(at.home.datadir, location := PostgresLocation(f"{url}&sslmode=require"))
+    for command in (("renew", "--yes"), ("use", location.url)):
+        # A renewal first deletes the mark and the objects. A node with a new seed has neither yet.
+        (at.home.datadir.path / MARK_NAME).unlink()
+        server.sql(f"DELETE FROM {location.parsed().settings['user']}.assent_objects")
+        at("node0", "store", *command)
+        assert "not verified" in at.said
+    assert faults(reports, "node0") == ["state-store-unverified"]
 
 
 def test_an_unverified_store_in_use_serves_a_standby_and_a_takeover(at, reports, server, authority):
