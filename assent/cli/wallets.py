@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from assent._client.datadir.wallet_list import list_wallets
 from assent._client.datadir.wallets import known_thresholds, scan_advice, shown_wallet, verify_descriptor
 from assent._client.syncing.chain_position import chain_position
 from assent.cli.call import Call, common, passphrase_options
@@ -15,6 +16,7 @@ from assent.cli.wallet_list import wallets
 from assent.cli.wallet_move import move
 from assent.cli.wallet_refresh import refresh
 from assent.cli.wallet_retire import reopen, retire
+from assent.events import Level
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
@@ -214,6 +216,8 @@ def show(call: Call, *, name: str, form: str) -> None:
     }[form]
     if form != "words":
         call.output.talk(scan_advice(datadir, selected))
+    if any(each.is_moved and each.wallet_id == charter.wallet_id.hex() for each in list_wallets(datadir)):
+        call.output.talk(f"wallet {charter.name} has been moved; do not send funds to it", Level.WARNING)
     call.output.give(
         {
             "wallet": charter.name,

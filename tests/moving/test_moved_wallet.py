@@ -63,12 +63,14 @@ def test_the_nodes_marks_stop_every_address_but_no_payment_until_the_owner_reope
                 wallet.new_address(key=key)
             assert refused.value.code == "wallet-moved"
     assert solo("address", address)["is_moved"] and solo("wallet", "list")["wallets"][0]["is_moved"]
+    assert solo("wallet", "show")["addresses"] and "do not send funds to it" in solo.said
     solo("pay", MINER, "9_000sat", "--fee", "2sat/vB")
     assert solo("balance")["available_sats"] > 4_900_000
 
     solo("wallet", "reopen", *OLD)
     StopKeeper(ignore, solo.datadir, keys).step()
     assert solo("receive", "--key", "k")["address"] == address
+    assert solo("wallet", "show")["addresses"] and "has been moved" not in solo.said
     solo("wallet", "retire", *OLD)
     assert solo("receive", fails=2)["error"]["code"] == "wallet-moved"
 
