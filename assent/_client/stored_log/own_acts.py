@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from assent._client.datadir.records import wallets_of_client
 from assent._client.stored_log.remote import last_writer
 from assent._client.stored_log.role import locked_unless_left
 from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_acts
@@ -20,7 +21,8 @@ from cluster.io.storage.store import Store
 from cluster.process.party import Party
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.journal import AddressRecord, FinalRecord, WalletRecord
-from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.log import NO_WALLET, Body, Record
+from cluster.protocol.records.moves import Retirement, RetirementRecord
 from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
 from cluster.protocol.records.payments import (
     AttemptRecord,
@@ -86,7 +88,9 @@ def apply_acts(party: Party) -> None:
     if not (due := [act for act in acts if not act.is_applied]):
         return
     stops, has_doubt = _repeatable(party.store, [act for act in due if act.kind is ActKind.STOP])
-    records = [*stops, *(act.record for act in due if act.kind is ActKind.REVOCATION and act.record)]
+    revocations = (act.record for act in due if act.kind is ActKind.REVOCATION and act.record)
+    known = {NO_WALLET, *wallets_of_client(party).by_id}  # only the former log may have a retired wallet
+    records = [*stops, *(record for record in revocations if record.wallet_id in known)]
     records += _frozen_again(
         party.store, [act.record for act in due if act.kind is ActKind.FREEZE and act.record]
     )
@@ -177,6 +181,10 @@ def _act_of(record: Record, *, has_left: bool) -> Act | None:
             return Act(ActKind.REVOCATION, f"revoked token {entry.id.hex()[:12]}", entry.at_ms, record)
         case DevicesAllowed(is_chosen=True, may_act=False):
             return Act(ActKind.REVOCATION, "let other devices only read", entry.at_ms, record)
+        case RetirementRecord(retirement=Retirement.BY_OWNER):
+            return Act(
+                ActKind.REVOCATION, f"retired wallet {record.wallet_id.hex()[:16]}", entry.at_ms, record
+            )
     return _hold_of(entry, has_left=has_left)
 
 

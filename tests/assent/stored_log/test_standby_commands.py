@@ -6,6 +6,7 @@ from worlds.standbys import Computers
 from worlds.stored_clients import Faults
 
 from assent._client.settings.service_config import read_service_config, service_file
+from assent._client.stored_log.unsettled import Act, ActKind, write_acts
 from assent._client.tokens.tokens import TokenStore
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.takeover import take_over_client
@@ -14,6 +15,8 @@ from assent.service.writer_watch import WriterWatch
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.storage.files import write_private
 from cluster.process.party import unseal_seed
+from cluster.protocol.records.moves import Retirement, RetirementRecord
+from cluster.protocol.records.table import note
 
 SECRET = "whsec_" + "A" * 32
 SERVICE = f"""\
@@ -182,3 +185,20 @@ def test_a_standby_sees_the_writer_stop_and_blames_it_for_no_outage_of_the_store
     assert sees(90) == (True, None)
     faults.is_down = False
     assert [sees(900), sees(960)] == [(False, None), (False, True)]
+
+
+def test_retiring_a_wallet_at_a_standby_is_listed_and_outlasts_a_takeover(at):
+    at.with_standby()
+    at("office", "wallet", "retire", "--wallet", at.home.wallet.charter.name, fails="not-writer")
+    assert [act["kind"] for act in at.unsettled("office")] == ["revocation"]
+    at.index("client", "a")
+    at.take_over("office")
+    at("office", "receive", "--key", "b", fails="wallet-moved")
+
+
+def test_a_takeover_repeats_no_retirement_of_a_wallet_that_the_log_lacks(at):
+    at.with_standby()
+    record = note(RetirementRecord(0, Retirement.BY_OWNER), b"w" * 32)
+    write_acts(at.client("office"), [Act(ActKind.REVOCATION, "retired a wallet", 0, record)])
+    at.take_over("office")
+    assert at("office", "receive", "--key", "a")["address"]
