@@ -29,6 +29,7 @@ from cluster.signer.node.node import Node
 from cluster.signer.node.owner_commands import Answer, BackupShown
 from cluster.signer.node.vault import Vault
 from curve import tagged_hash
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 DAY_MS = 86_400_000
 
@@ -258,3 +259,11 @@ def forged(world, signed, /, header=None, by="", **body):
 
 def body(signed):
     return stored_message(signed).body
+
+
+def locked(world, height, sequence=0xFFFFFFFD):
+    coin = Coin(OutPoint(world.entropy(), 0), 41_000, WalletPath(0, 0))
+    paid = [Payment(STRANGER, 40_000)]
+    return build_psbt(
+        world.wallet.public, coins=[coin], payments=paid, fee_sats=1_000, locktime=height, sequence=sequence
+    )

@@ -244,6 +244,7 @@ class OfflineHandler(Part):
         if not any(item is job for item in self._open(message)):
             return BundleReply(Outcome.UNKNOWN)
         if answer.verdict is not None and not answer.signed:
+            self._round_trip(job).forget_held(node)
             return self._refusal(answer.verdict, node, turn)
         if header.session_id != share_epoch(job.subject.wallet):
             return BundleReply(Outcome.NONCES_LOST)  # its signers' indexes and shares are another epoch's

@@ -98,6 +98,11 @@ class RoundTrip:
             raise BadMessage("nonces-invalid", "the nonces are invalid or from another node")
         self.held[participant] = {part.signers: part.nonces for part in parts}
 
+    def forget_held(self, node: bytes) -> None:
+        """Drop the nonces of an air-gapped signer that has wiped them."""
+        for participant in self.job.subject.wallet.charter.participants([node]):
+            self.held.pop(participant, None)
+
     def held_for(self, signers: tuple[int, ...]) -> dict[int, SignedMessage]:
         """Return the nonces that air-gapped signers hold for one set of signers, by participant index."""
         return {participant: held[signers] for participant, held in self.held.items() if signers in held}

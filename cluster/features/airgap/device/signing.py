@@ -26,6 +26,9 @@ from policy.judging import tags
 from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
 
+_HELD = tagged_hash("assent/held/session")
+"""The session id of held nonces, which tells them from an online node's."""
+
 
 def sign(run: OfflineRun, owner: Owner, held: HeldNonces | None) -> None:
     """Sign the imported payment if this air-gapped signer's policy and owner approve. Leave the results in `run`.
@@ -50,7 +53,7 @@ def sign(run: OfflineRun, owner: Owner, held: HeldNonces | None) -> None:
     decision = ticket.judgement.decision
     lacks_chain = decision is Decision.WAIT and tags.CHAIN_QUORUM in ticket.judgement.codes
     if (decision is not Decision.REFUSE and not lacks_chain) or ticket.is_rejected:
-        _ask(run, ticket, owner)
+        _ask(run, ticket, owner, held)
     if ticket.live and ticket.judgement.approves:
         chosen = run.do(partial(_acceptable_quorums, run, ticket, quorums))
         ready = [quorum for quorum in chosen if _can_sign(ticket, quorum, held)]
@@ -130,9 +133,11 @@ def _own_index(run: OfflineRun, ticket: Ticket) -> int:
     return me
 
 
-def _ask(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
+def _ask(run: OfflineRun, ticket: Ticket, owner: Owner, held: HeldNonces | None) -> None:
     """Ask the owner to confirm. An air-gapped signer always asks, even if its policy would approve automatically."""
     answer = owner.confirms(ticket)
+    if not answer.yes and held is not None:
+        held.wipe()
     if ticket.state is State.MAY_BE_SIGNED:
         if not answer.yes:
             raise Refused(
@@ -215,7 +220,8 @@ def _hold_nonces(
     parts = []
     for quorum in quorums:
         pubnonces = held.add(tagged_hash("assent/held/random", turn.random(), turn.head.hash), derive)
-        nonces = turn.write(ticket, Kind.NONCES, run.maker, Nonces(pubnonces, ticket.expires_at_ms))
+        body = Nonces(pubnonces, ticket.expires_at_ms)
+        nonces = turn.write(ticket, Kind.NONCES, run.maker, body, session_id=_HELD)
         parts.append(HeldOffline(tuple(sorted(quorum.signers)), nonces))
     return parts
 

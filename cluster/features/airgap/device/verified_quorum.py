@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.features.airgap.protocol.bundles import max_quorums, read_nonces, seat_of
-from cluster.protocol.messages.codec import BadMessage, encode
+from cluster.protocol.messages.codec import BadMessage, encode, header_of
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.offline import Bundle, Quorum, Reserved
 from cluster.protocol.requests.approvals import Approval, read_approval
@@ -42,17 +42,21 @@ class VerifiedQuorum:
 
         Another air-gapped signer is represented only by its nonces, which do not prove that it
         will sign. In FROST, a third signer can choose nonces that cancel those nonces, and then finish with any
-        t shares. Where that attack is possible, the other air-gapped signer counts towards the threshold but
-        towards no other condition.
+        t shares. In a leaf of plain keys it has no nonces, and any other key can take its place. In those cases,
+        the other air-gapped signer counts towards the threshold but towards no other condition.
         """
         problems = [text for _, text in demands.faults((mine, *self.seats))]
-        if problems or len(self.seats) == len(self.approvals) or route.quorums is not None:
+        if problems or len(self.seats) == len(self.approvals) or self._needs_all(route):
             return problems
-        if len(self.seats) == 1 or route.least == len(route.nodes):
-            return []
         proven = [mine, *self.seats[: len(self.approvals)]]
         proven += [Seat("", NO_ID)] * (route.least - len(proven))
         return [f"{text}, as another offline device does not count" for _, text in demands.faults(proven)]
+
+    def _needs_all(self, route: Route) -> bool:
+        """Return True if this node's signature is of no use without each of the other signers."""
+        if route.quorums is None:
+            return len(self.seats) == 1 or route.least == len(route.nodes)
+        return route.group.uses_nonces or len(route.quorums) == 1
 
 
 def verify_quorums(
@@ -98,7 +102,9 @@ def _signers(named: Sequence[int], offline: Sequence[int], subject: Subject, me:
 def _offline_nonces(quorum: Quorum, offline: Sequence[int], subject: Subject) -> dict[int, tuple[bytes, ...]]:
     signers = (read_nonces(signed, subject) for signed in quorum.nonces)
     nonces = {signer.participant: signer.pubnonces for signer in signers}
-    if len(nonces) != len(quorum.nonces) or not nonces.keys() <= set(offline):
+    # An online node's nonces name no session. It must not pass for air-gapped, or its log heads would go unchecked.
+    has_online = any(header_of(signed.letter).session_id == NO_ID for signed in quorum.nonces)
+    if has_online or len(nonces) != len(quorum.nonces) or not nonces.keys() <= set(offline):
         raise BadMessage("bundle-mixed", "a quorum has nonces that are not those of its air-gapped signers")
     return nonces
 

@@ -2,11 +2,10 @@
 
 import pytest
 from msgspec.structs import replace
-from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
+from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, locked, needing
 from worlds.codes import has_code
 from worlds.node_logs import requests_of
 from worlds.policed import FRIENDS
-from worlds.spends import STRANGER
 
 from cluster.errors import NoQuorum, StateError, UsageError, Waiting
 from cluster.features.airgap.device.errors import bundle_error
@@ -17,7 +16,6 @@ from cluster.protocol.messages.offline import BundleAsk, Outcome
 from cluster.protocol.records.log import Anchored
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed, Freeze
-from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 WITH_SAFE = needing("role2")
 
@@ -197,14 +195,6 @@ def test_the_time_in_a_bundle_refills_no_budget(window):
     world.later(400 * DAY_MS)
     assert world.round_trip(world.asks(label="another")).outcome is Outcome.REFUSED
     assert "velocity" in str(world.keepers["node2"].screen)
-
-
-def locked(world, height, sequence=0xFFFFFFFD):
-    coin = Coin(OutPoint(world.entropy(), 0), 41_000, WalletPath(0, 0))
-    paid = [Payment(STRANGER, 40_000)]
-    return build_psbt(
-        world.wallet.public, coins=[coin], payments=paid, fee_sats=1_000, locktime=height, sequence=sequence
-    )
 
 
 def test_blocks_are_counted_between_the_lock_times_that_it_signed():

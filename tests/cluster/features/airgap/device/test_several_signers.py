@@ -6,14 +6,16 @@ from copy import deepcopy
 
 import pytest
 from msgspec.structs import replace
-from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, body, forged, needing
+from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, body, forged, locked, needing
 from worlds.codes import has_code
+from worlds.policed import FRIENDS
 
-from cluster.errors import UsageError
+from cluster.errors import Refused, UsageError
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.protocol.messages.codec import header_of
-from cluster.protocol.messages.offline import BundleAsk, Outcome
+from cluster.protocol.messages.offline import BundleAsk, Outcome, Quorum
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Freeze
 
 BANK, CELLAR = BOTH = ("node1", "node2")
@@ -198,6 +200,53 @@ def test_a_refusal_at_the_second_bundle_wipes_the_nonces(world):
     keeper.yes = False
     answer = body(unwrap(world.visit(bundle, BANK)).answer)
     assert answer.verdict and not answer.signed and not keeper.held.is_waiting()
+
+
+def test_a_refusal_wipes_the_nonces_also_after_an_earlier_signature(world):
+    view, keeper = world.asks(), world.keepers[BANK]
+    world.visit(second_bundle(world, view), BANK)
+    world.restart("coord")
+    world.later(0)
+    bundle, keeper.yes = second_bundle(world, view), False
+    with pytest.raises(Refused):
+        world.visit(bundle, BANK)
+    assert not keeper.held.is_waiting()
+
+
+def test_a_signer_that_refused_is_not_named_as_the_next():
+    world = SafeWorld(3, 5, away=2, policy=needing("role3")).with_wallet()
+    view = world.asks()
+    world.round_trip(view, "node4", "node3")
+    signed = world.visit(world.export(view, "node3", "node4"), "node3")
+    world.switch_off("node1", "node2")
+    world.keepers["node4"].yes = False
+    assert world.round_trip(view, "node4", "node3").outcome is Outcome.REFUSED
+    assert world.hand_in(signed).outcome is not Outcome.NEXT_SIGNER
+
+
+def test_an_online_node_cannot_pass_for_an_air_gapped_one():
+    """The signer would see neither that node's log head, nor its own as that node knows it."""
+    world = SafeWorld(2, 2).with_wallet()
+    bundle = unwrap(world.export(world.asks())).bundle
+    [reserved] = body(bundle).reserved
+    quorum = Quorum((), (body(reserved).entry.nonces,))
+    lie = forged(world, bundle, reserved=(), offline=(0, 1), quorums=(quorum,))
+    with pytest.raises(UsageError, match="not those of its air-gapped signers"):
+        world.visit(wrap(BundleEnvelope(lie)))
+    assert not world.signed("node1")
+
+
+@pytest.mark.parametrize(("keys", "signs"), [((0, 1, 2), False), ((1, 2), True)])
+def test_a_plain_key_meets_a_demand_only_where_it_must_sign(keys, signs):
+    leaves = (LeafPlan(name="late", kind="multi", keys=keys, needed=2, older=10),)
+    policy = FRIENDS.replace("lists:", "leaves: [late]\nlists:").replace(
+        "{pays_only", "{by_leaf: [late], pays_only"
+    )
+    world = SafeWorld(policy=policy, safe=needing("role2", policy), leaves=leaves, away=2).with_wallet()
+    bundle = world.export(world.asks(locked(world, 0, sequence=10), leaf="late"), *BOTH)
+    with nullcontext() if signs else pytest.raises(UsageError, match="role2"):
+        world.visit(bundle, BANK)
+    assert bool(world.signed(BANK)) == signs
 
 
 def test_a_freeze_between_the_bundles_stops_the_payment(world):
