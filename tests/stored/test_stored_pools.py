@@ -8,7 +8,7 @@ from stored.stored_statements import running
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT
-from cluster.errors import Waiting
+from cluster.errors import Refused, Waiting
 
 WAITS = "When you are back with the second bundle, press Enter"
 
@@ -86,6 +86,26 @@ def test_they_pay_in_separate_steps(cluster):
     assert "next" not in cluster.told("home", "offline", "import", drive)
     assert cluster.finish(signing).need()["transaction"]
     assert not pools(cluster, "bank") + pools(cluster, "cellar")
+
+
+def test_no_bundle_follows_a_refusal_among_the_answers(cluster):
+    (signing, request_id), drive = requested(cluster), str(cluster.root / "drive")
+    export = ("offline", "export", request_id, "--to", "cellar", "--with", "bank", "--out", drive)
+    eventually(lambda: cluster.run("home", *export).code != Waiting.exit_code)
+    cellar = reads(cluster, "cellar")
+    cellar.see(WAITS)
+    cluster.told("home", "offline", "import", drive)
+    assert reads(cluster, "bank").end() == 0
+    cluster.told("home", "offline", "import", drive)
+    cellar.type("")
+    cellar.answer("The amount: ", "no")
+    assert cellar.end() == Refused.exit_code, cellar.screen
+    [bundle] = (cluster.root / "drive").glob("to-cellar-*")
+    bundle.unlink()
+    assert cluster.run("home", "offline", "import", drive).code == Refused.exit_code
+    assert not bundle.exists()
+    signing.kill()
+    cluster.finish(signing)
 
 
 def test_one_command_leads_through_the_trips_and_a_power_cut(cluster):

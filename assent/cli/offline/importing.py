@@ -25,7 +25,7 @@ from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.output import Facts, Output, report_error
-from cluster.errors import ClusterError, UsageError, one_line
+from cluster.errors import ClusterError, Refused, UsageError, one_line
 from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
     Content,
@@ -88,6 +88,7 @@ def _take_all(call: Call, giving: Giving, folder: Path) -> None:
     results: list[Facts] = []
     failed: dict[str, ClusterError] = {}
     due: _Due = {}
+    refused: set[bytes | None] = set()
     for file, content in answers.items():
         output = _FileOutput(as_json=call.output.as_json, verbose=call.output.verbose)
         output.talk(f"Importing {one_line(str(file))}")
@@ -98,7 +99,10 @@ def _take_all(call: Call, giving: Giving, folder: Path) -> None:
                 raise
             report_error(output, error)
             failed[file.name] = error
+            if isinstance(error, Refused) and isinstance(content, AnswerEnvelope):
+                refused.add(answered_request(content.answer))
         results.append({"file": str(file), "result": output.facts})
+    due = {request_id: trip for request_id, trip in due.items() if request_id not in refused}
     output = _FileOutput(as_json=call.output.as_json, verbose=call.output.verbose)
     _export_next(replace(call, output=output), giving, due)
     for first in failed.values():
