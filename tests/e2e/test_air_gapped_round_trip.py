@@ -142,7 +142,7 @@ def test_a_refusal_on_the_drive_is_read_before_the_owner_is_asked(owner):
     assert refusing.end() == 4
     at = owner.runs("offline", "carry", request, "--out", str(owner.drive))
     assert at.see("Type yes: |did not sign")[0] == "did not sign" and at.end() == 4, at.screen
-    at_home(owner.safe, "cancel", request)
+    eventually(lambda: owner.payment()["status"] == "withdrawn")
 
 
 def test_each_side_takes_one_command_and_one_passphrase(owner):

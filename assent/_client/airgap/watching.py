@@ -17,7 +17,10 @@ from assent._client.signing import events
 from assent.events import Event
 from cluster.errors import NoQuorum, Waiting
 
-__all__ = ["CarriedPayment"]
+__all__ = ["FETCH_S", "CarriedPayment"]
+
+FETCH_S = 10
+"""How long a busy coordinator has to send the signatures, which it is known to have."""
 
 _SYNC_EVERY_S = 30.0
 
@@ -77,6 +80,8 @@ class CarriedPayment:
     def finish(self) -> PaymentResult:
         """Fetch and verify the signature, and broadcast. Raise the payment's error if it has failed."""
         self._sync()
+        # The trip has used up the command's wait, and the wallet service may not have the signature yet.
+        self.command.extend_wait(max(0.0, time.monotonic() + FETCH_S - self.command.deadline))
         return self.command.settle(self.plan, until_confirmed=False)
 
     def _sync(self) -> None:

@@ -6,14 +6,12 @@ from dataclasses import replace
 
 from assent._client.airgap.bundles import SignedByOffline
 from assent._client.airgap.payments import find_wanted
+from assent._client.airgap.watching import FETCH_S
 from assent._client.payments.planning.plan import following
 from assent.cli.call import Call
 from assent.cli.money.paying import paying
 from assent.cli.money.results import print_payment
 from assent.events import Level
-
-_FETCH_S = 10
-"""How long a busy coordinator has to send the signatures, which it is known to have."""
 
 
 def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) -> None:
@@ -38,7 +36,7 @@ def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) 
         call.output.give({**facts, "transaction": signed.transaction.hex()}, signed.transaction.hex())
         return
     call.output.talk("signed; broadcasting the payment", Level.APPROVAL)
-    with paying(call, attempt.wallet, wait_s=_FETCH_S, confirms=False) as command:
+    with paying(call, attempt.wallet, wait_s=FETCH_S, confirms=False) as command:
         command.payment_id = attempt.payment_id
         plan = following(command.wallet, attempt.payment_id, attempt.txid)
         command.wallet.sync()

@@ -152,8 +152,18 @@ class RoundTrip:
 
     def _check(self) -> None:
         self._looked_at = time.monotonic()
+        self._check_payment()
+        try:
+            self._check_request()
+        except Refused:
+            self._check_payment()  # the node also refuses a payment that was withdrawn since the first look
+            raise
+
+    def _check_payment(self) -> None:
         if self.is_signed():
             raise RequestOver("this request is already signed")
+
+    def _check_request(self) -> None:
         if (request := self._own()) is None:
             return
         if request.state in ("final", "closed"):
@@ -233,6 +243,7 @@ class RoundTrip:
             except Waiting as waiting:
                 request = self._own()
                 if request is not None and obstacle(self.relay.datadir, request):
+                    self._check_payment()
                     raise Refused(str(waiting), code="refused-by-nodes") from None
                 self._say_once(str(waiting))
                 if self.is_requester:
