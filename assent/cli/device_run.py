@@ -10,6 +10,8 @@ import click
 from assent._client.client_device import is_receiver
 from assent._device.directory.locating import find_lone_oracle
 from assent._device.newcomers.pending import runs_while_pending
+from assent._device.notifications.presence import notify_file
+from assent._device.notifications.settings import NotifyingDevice, destinations_of
 from assent._device.processes.processes import in_background, is_service_running, log_file, stop_device
 from assent._device.processes.supervisor import run_device
 from assent.cli.call import Call, common, passphrase_options
@@ -21,7 +23,7 @@ from assent.cli.service_openapi import openapi
 from assent.cli.service_resume import resume
 from assent.events import Event, Level
 from assent.log import FORMAT_VARIABLE, Log
-from cluster.errors import ConfigError, StateError
+from cluster.errors import ClusterError, ConfigError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
@@ -110,6 +112,10 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
                     "it joins, and gets its share, once the owners have approved and the delay has passed"
                 )
             call.output.talk(f"leave it running so that {purpose}; Ctrl-C or `assent stop` stops it")
+        with suppress(ClusterError):  # a coordinator alone has no notifier
+            for fault in destinations_of(NotifyingDevice.of(datadir)).faults:
+                if str(notify_file(datadir)) in str(fault):
+                    call.output.talk(f"these destinations are not notified: {fault}", Level.WARNING)
         call.output.give({"ready": True, "parties": roles, "network": datadir.network}, "")
 
     def report(event: Event) -> None:

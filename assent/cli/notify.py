@@ -32,7 +32,7 @@ from assent.cli.call import Call, common
 from assent.cli.process_log import with_log_format
 from assent.events import Event, Level
 from assent.log import Log
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_role
@@ -63,8 +63,8 @@ def notify() -> None:
 def notify_add(call: Call, *, token_file: Path | None, destination: tuple[str, ...]) -> None:
     """Send a test to a destination, and keep it if that works.
 
-    DESTINATION is the URL of an ntfy topic, the full path of a program with its arguments, or `desktop`. A running
-    device uses it within seconds.
+    DESTINATION is the URL of an ntfy topic, the full path of a program with its arguments, or `desktop`. Put `--`
+    before a program that has options. A running device uses it within seconds.
 
     \b
     Examples:
@@ -81,8 +81,8 @@ def notify_add(call: Call, *, token_file: Path | None, destination: tuple[str, .
 def notify_list(call: Call) -> None:
     """List the destinations, and the messages that wait for each."""
     shown = show_notifier(_device(call))
-    for fault in shown.faults:
-        call.output.talk(fault, Level.WARNING)
+    if shown.faults:
+        raise ConfigError(shown.faults[0], code="invalid-setting")
     call.output.give(
         shown, "\n".join(map(_row, shown.destinations)) or f"nobody is notified; {NOBODY_ADVICE}"
     )
@@ -212,7 +212,10 @@ def _sent(destination: Destination) -> str:
 def _row(shown: DestinationShown) -> str:
     label = {Source.OWN: str(shown.number), Source.DESKTOP: DESKTOP}.get(shown.source, shown.source)
     waiting = f"; {shown.waiting} waiting" if shown.waiting else ""
-    return f"{label}: {shown.name}{waiting}" + (f"; FAILING: {shown.trouble}" if shown.trouble else "")
+    ending = f' (ends in "{one_line(shown.ending)}")' if shown.ending else ""
+    return f"{label}: {shown.name}{ending}{waiting}" + (
+        f"; FAILING: {shown.trouble}" if shown.trouble else ""
+    )
 
 
 def _log(log: Log, event: Event) -> None:

@@ -13,8 +13,10 @@ from cluster.admin.news_requests import APPROVAL_NEEDED, APPROVERS_NEEDED, GetNe
 from cluster.admin.proposal_news import ended_policy, open_proposals, payee_item, policy_item, wallet_name
 from cluster.admin.status_replies import Alarm
 from cluster.protocol.board.announced_changes import announcement
+from cluster.protocol.machine.parts import RESTART_NEEDED
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import UNPROVEN, Stage
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ChangeHeard, ChangeProposed
 from cluster.protocol.records.freezes import FreezeReceived
@@ -85,6 +87,7 @@ def news_at(node: Node, records_from: Callable[[int], Iterable[Record]], request
         *_delays(node, now),
         *_proofs(node, now),
         *_questions(node, now),
+        *_new_wallets(node, now),
         *_ended_freezes(node, now),
     )
     return News(items, first, mark, more=False)
@@ -185,7 +188,10 @@ def _delays(node: Node, now: Now) -> Iterator[NewsItem]:
     """Yield an item for each payment, of any client, that this node will sign once some time has passed."""
     for ticket in node.signing.tickets.listed(now.wall_ms):
         judgement, wallet = ticket.judgement, wallet_name(node, ticket.wallet_id)
-        is_delayed = judgement.decision is Decision.WAIT and not awaits_news(judgement.codes)
+        is_unjudged = awaits_news(judgement.codes) or not {UNPROVEN, RESTART_NEEDED}.isdisjoint(
+            judgement.codes
+        )
+        is_delayed = judgement.decision is Decision.WAIT and not is_unjudged
         awaits_role = judgement.approves and judgement.role_wait is not None and judgement.role_wait.left_ms
         if ticket.live and (is_delayed or awaits_role) and ticket.subject.proof is None:
             text = (
@@ -242,3 +248,12 @@ def _questions(node: Node, now: Now) -> Iterator[NewsItem]:
         if 0 < left_ms <= min(_LONGEST_WARNING_MS, (ticket.expires_at_ms - ticket.made_at_ms) // 4):
             expires = local_date(ticket.expires_at_ms, with_zone=True)
             yield replace(item, type="request-expiring", text=f"{waits}, and expires on {expires}. {review}")
+
+
+def _new_wallets(node: Node, now: Now) -> Iterator[NewsItem]:
+    """Yield an item for each wallet that waits for the owner's approval, except the first, which set-up approves."""
+    for plan in node.keygen.plans.values() if node.keygen.wallets else ():
+        if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= now.wall_ms:
+            plan_id = plan.digest.hex()
+            text = f"A new wallet waits for your approval. To review it, run: assent approve {plan_id[:16]}"
+            yield NewsItem("wallet-proposed", plan_id, None, 0, text, state="open")

@@ -125,7 +125,7 @@ def _payee_item(node: Node, dossier: Dossier, at_ms: int, now: Now) -> NewsItem:
     outcome: Outcome = "open" if state == PayeeState.PENDING else "dropped" if state in _DROPPED else "done"
     proposal = f"Proposal {short_id} by {node.roster.name_of(dossier.proposer)}"
     if outcome == "open":
-        standing = f"It waits{_from(due_ms)}. To review it, run: assent approve {short_id}"
+        standing = f"It waits{_from(due_ms)}. To review or refuse it, run: assent approve {short_id}"
         missing = ", and ".join(missing_at(dossier, node.me, node.roster))
         why = f": {missing} must consent" if missing else ""
         missed = f"{proposal} has missed its date and still waits{why}. {_REVIEW}"

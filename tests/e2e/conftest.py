@@ -48,7 +48,7 @@ def synced_wallet(three_devices: Devices, tmp_path_factory: pytest.TempPathFacto
     """Three devices that were paired and created a wallet through the interactive commands."""
     address = three_devices.all_the_way()
     assert len(three_devices.typed) == 3
-    assert sum(at.answers for at in three_devices.typed.values()) == 24
+    assert sum(at.answers for at in three_devices.typed.values()) == 27
     with RegtestChain(tmp_path_factory.mktemp("chain")) as chain:
         yield SyncedWallet(three_devices, chain, address)
 

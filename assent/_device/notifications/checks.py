@@ -22,11 +22,15 @@ NOBODY_ADVICE = "add an ntfy topic or a command with `assent notify add`; see `a
 
 
 class DestinationShown(Struct, frozen=True):
-    """A destination without its secrets, with the number of messages that wait, and why it fails if it does."""
+    """A destination without its secrets, with the number of messages that wait, and why it fails if it does.
+
+    `ending` is the end of its topic or its last argument, which tells two of one `name` apart.
+    """
 
     source: Source
     number: int
     name: str
+    ending: str
     waiting: int
     trouble: str
 
@@ -51,9 +55,12 @@ def show_notifier(device: NotifyingDevice) -> NotifierShown:
     shown = []
     for destination in found.usable:
         known = state.get(destination.id, Announced(0))
-        waiting, trouble = len(known.waiting), known.trouble
+        entry, waiting = destination.entry, len(known.waiting)
+        ending = (entry.ntfy.target.partition("?")[0] if entry.ntfy else "".join(entry.command[1:]))[-3:]
         shown.append(
-            DestinationShown(destination.source, destination.number, destination.name, waiting, trouble)
+            DestinationShown(
+                destination.source, destination.number, destination.name, ending, waiting, known.trouble
+            )
         )
     return NotifierShown(tuple(shown), tuple(map(str, found.faults)), is_running)
 
@@ -69,7 +76,7 @@ def notifier_problems(datadir: DataDir) -> Iterator[Problem]:
     for failing in (destination for destination in shown.destinations if destination.trouble):
         text = f"notifications do not reach {failing.name}: {failing.trouble}"
         yield Problem(ProblemCode.NOTIFY_FAILING, text, "remove the cause, and run `assent notify test`")
-    if device.node is None:
+    if device.node is None or shown.faults:
         return
     # A standby's service.yaml came from the writer, whose thief could have chosen its destinations.
     is_copied = device.client is not None and not may_drive(device.client)

@@ -17,7 +17,7 @@ from cluster.admin.status_replies import Alarm, NodeStatus
 from cluster.io.transport.connector import LinkState
 from cluster.signer.node.deciding.chain import UNREQUESTED_SPEND
 
-__all__ = ["alarm_conditions", "conditions_of", "witnesses_of"]
+__all__ = ["alarm_conditions", "conditions_of", "settings_fault", "witnesses_of"]
 
 _BRIEF_S = 30.0
 """How long an ordinary restart, a new block or a freeze that spreads can look like something else."""
@@ -124,6 +124,16 @@ def _trouble(role: Role, code: ReasonCode) -> Iterator[Condition]:
     data = {"code": code, "role": role}
     message = Message("trouble", data, text, is_urgent=after_s == _STOPPED_S)
     yield Condition(witness, name, message, after_s, Message("trouble-ended", data, end))
+
+
+def settings_fault() -> Condition:
+    """Return the condition that a file of destinations cannot be read, for the destinations that remain."""
+    data = {"code": "notify-failing", "role": "notifier"}
+    text = "A file of destinations has a fault, so some may get nothing. For details, run: assent notify list"
+    end = Message("trouble-ended", data, "All files of destinations can be read again.")
+    return Condition(
+        Witness.DEVICE, "settings", Message("trouble", data, text, is_urgent=True), _STOPPED_S, end
+    )
 
 
 def _missing(name: str) -> Condition:

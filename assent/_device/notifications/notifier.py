@@ -19,7 +19,7 @@ from assent._device.monitoring.readings import device_parties, read_parties
 from assent._device.notifications.announcer import Announcer
 from assent._device.notifications.conditions import Lasting
 from assent._device.notifications.deaths import read_deaths
-from assent._device.notifications.findings import conditions_of, witnesses_of
+from assent._device.notifications.findings import conditions_of, settings_fault, witnesses_of
 from assent._device.notifications.outbox import Outbox, send
 from assent._device.notifications.presence import notifier_lock, state_file
 from assent._device.notifications.settings import DESKTOP, Destination, NotifyingDevice, destinations_of
@@ -84,7 +84,8 @@ class Notifier:
         self._failures = defaultdict[str, Retry](partial(Retry, 0))
         self._status_at_s = self._notes_until_s = 0.0
         self._computers: dict[frozenset[str], Collection[str]] = {}
-        self._stored, self._is_damaged = b"", False
+        self._stored = b""
+        self._is_damaged = self._has_fault = False
         try:
             self._state = read_state(self._device.home)
         except StateError as error:  # a repeated message does less harm than silence during a time to object
@@ -119,6 +120,7 @@ class Notifier:
     def _follow_settings(self, now_ms: int) -> None:
         self._device = NotifyingDevice.of(self._datadir)
         found = destinations_of(self._device)
+        self._has_fault = bool(found.faults)
         wanted = {destination.id: destination for destination in found.usable}
         with self._changing():
             # While a file has a fault, its destinations go on as they were.
@@ -158,7 +160,8 @@ class Notifier:
 
     def _tell_status(self, now_s: float, now_ms: int) -> None:
         readings = read_parties(device_parties(self._device.home), needs_service=False)
-        conditions = conditions_of(readings, partial(self._staying_on, now_s))
+        conditions = [*conditions_of(readings, partial(self._staying_on, now_s))]
+        conditions += [settings_fault()] if self._has_fault else []
         self._lasting.note(conditions, witnesses_of(readings), now_s)
         role = next((reading.store.role for reading in readings if reading.store), "")
         with self._announcing(now_ms) as announcers:

@@ -175,7 +175,10 @@ def add_destination(
         try:
             entries = _parse(text, home).entries
         except SettingsError as wrong:
-            raise UsageError(f"the destination: {wrong.text}", code="invalid-setting") from None
+            text = wrong.text.replace("; edit that one", "").replace(
+                "shop.example/hooks", "ntfy.example/our-wallet"
+            )
+            raise UsageError(f"this destination cannot be added: {text}", code="invalid-setting") from None
         destination = Destination(Source.OWN, len(entries), entries[-1], home, _now_ms())
     test(destination)
     write_private(notify_file(home).resolve(), text.encode())

@@ -266,7 +266,7 @@ def test_the_dashboard_keeps_labels_and_drops_the_drafts_of_a_replaced_log(write
 def test_watching_yields_no_event_that_is_not_kept(writer, api):
     writer.faults.is_down = True
     api.pay("bill")
-    with writer.dashboard._opened(writer.name) as (_, wallet):
+    with writer.dashboard._opened(writer.name) as wallet:
         with fails("store-pending"):
             next(follow_events(wallet, None, None, threading.Event()))
         writer.faults.is_down = False
@@ -275,7 +275,7 @@ def test_watching_yields_no_event_that_is_not_kept(writer, api):
 
 def test_a_command_leaves_no_work_to_the_service_of_a_deposed_writer(writer):
     socket = ControlServer(writer.datadir.control_socket, dict)
-    with closing(socket), writer.dashboard._opened(writer.name) as (_, wallet):
+    with closing(socket), writer.dashboard._opened(writer.name) as wallet:
         assert has_service(wallet)
         writer.depose()
         with fails("not-writer"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import os
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -26,9 +27,12 @@ from cluster.admin.news_requests import GetNews
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import Config, write_config
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.sources import UnrequestedSpend
 from cluster.protocol.records.table import note
+from cluster.signer.judge.judgement import Judgement
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 from taproot import Network, address_to_script
 
@@ -328,6 +332,21 @@ def test_what_the_wallet_service_of_0_15_has_told_is_not_repeated(world, tmp_pat
     write_private(service.client.path / "announced.json", json.dumps(old).encode())
     state_file(service.home).unlink()
     assert service.once() == ["suspension"]
+
+
+def test_a_node_that_has_just_started_calls_no_payment_delayed(world, service):
+    ticket = asks(world)
+    ticket.judgement = Judgement(Decision.WAIT, ("rollback-unproven",), bytes(32))
+    assert "payment-delayed" not in service.look()
+
+
+def test_a_proposed_wallet_is_told_once(world, service):
+    keygen = world.node("node0").keygen
+    plan = next(iter(keygen.plans.values()))
+    keygen.plans[b"next"] = SimpleNamespace(
+        stage=Stage.PROPOSED, expires_at_ms=world.now.wall_ms, digest=plan.digest
+    )
+    assert service.once() == ["wallet-proposed"]
 
 
 def test_a_rule_with_notify_is_told_once_without_its_words(world, service):

@@ -8,9 +8,11 @@ import os
 import sys
 
 import pytest
+from worlds.notified import Notified
 from worlds.ports import free_port
 
 from assent._client.settings.service_config import service_file
+from assent._device.notifications import notifier
 from assent._device.notifications.checks import notifier_problems
 from assent._device.notifications.presence import copy_notifier_files, notifier_lock, notify_file, state_file
 from assent._device.notifications.settings import NotifyingDevice, destinations_of
@@ -63,7 +65,10 @@ def test_a_command_gets_a_test_and_is_kept(home, types, tmp_path):
     assert types("add", "--", "/usr/bin/tee", "-a", tmp_path / 'a "b" \\ #c')[0] == types("test")[0] == 0
     bodies = map(json.loads, (tmp_path / 'a "b" \\ #c').read_text().splitlines())
     assert [(body["type"], body["device"]) for body in bodies] == [("test", "home")] * 2
-    assert (codes(home), types("list")[1].splitlines()[0]) == ([], "1: the command /usr/bin/tee")
+    assert (codes(home), types("list")[1].splitlines()[0]) == (
+        [],
+        '1: the command /usr/bin/tee (ends in " #c")',
+    )
     assert notify_file(home).stat().st_mode & 0o077 == 0
 
 
@@ -127,8 +132,19 @@ def test_doctor_fails_for_a_file_with_a_fault_and_for_a_destination_that_fails(h
     write_private(state_file(home), json.dumps({destination.id: {"since_ms": 0, "trouble": "down"}}).encode())
     assert codes(home) == ["notify-failing"] and "FAILING: down" in types("list")[1]
     write_private(notify_file(home), b"notify: [{ntfy: secret-topic}]")
-    assert codes(home) == ["notify-failing", "nobody-notified"]
-    assert "secret-topic" not in types("list")[1]
+    assert codes(home) == ["notify-failing"]
+    code, said = types("list")
+    assert code and "secret-topic" not in said and "nobody" not in said
+
+
+def test_the_remaining_destinations_hear_of_a_file_with_a_fault(home, desktop, monkeypatch):
+    monkeypatch.setattr(notifier, "device_parties", lambda datadir: [])
+    notified = Notified(home)
+    write_private(notify_file(home), b"notify: [{comand: [/bin/true]}]")
+    notified.restart()
+    notified.troubles = []
+    notified.look()
+    assert [message.data["code"] for message in notified.look(after_s=60)] == ["notify-failing"]
 
 
 def test_a_destination_that_a_standby_has_from_its_writer_is_not_its_own(home):
