@@ -81,13 +81,14 @@ def notify_add(call: Call, *, token_file: Path | None, destination: tuple[str, .
 def notify_list(call: Call) -> None:
     """List the destinations, and the messages that wait for each."""
     shown = show_notifier(_device(call))
-    if shown.faults:
-        raise ConfigError(shown.faults[0], code="invalid-setting")
-    call.output.give(
-        shown, "\n".join(map(_row, shown.destinations)) or f"nobody is notified; {NOBODY_ADVICE}"
-    )
+    nobody = "" if shown.faults else f"nobody is notified; {NOBODY_ADVICE}"
+    call.output.give(shown, "\n".join(map(_row, shown.destinations)) or nobody)
+    for fault in shown.faults:
+        call.output.talk(fault, Level.WARNING)
     if shown.destinations and not shown.is_running:
         call.output.talk("the notifier is not running; `assent run` starts it", Level.WARNING)
+    if shown.faults:
+        raise click.exceptions.Exit(ConfigError.exit_code)
 
 
 @notify.command("remove")

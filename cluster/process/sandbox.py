@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import os
 import stat
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -20,6 +21,7 @@ _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
 """Landlock's system call numbers, which are the same on every architecture."""
 
 _WRITE_FILE, _READ_FILE = 1 << 1, 1 << 2
+_TRUNCATE, _TRUNCATE_SINCE_ABI, _GET_ABI = 1 << 14, 3, 1
 _CHANGE_DIRECTORY = 1 << 4 | 1 << 5 | 1 << 7 | 1 << 8 | 1 << 12
 """Removing a directory or a file, and making a directory, a file or a symbolic link. Renaming needs both."""
 
@@ -45,7 +47,11 @@ def deny_reading(*hidden: Path) -> str:
 
 def deny_writing(*protected: Path) -> str:
     """Like `deny_reading`, for changes. No entry can be made or removed directly in a directory above them either."""
-    return _deny(_WRITE_FILE | _CHANGE_DIRECTORY, protected)
+    abi = ctypes.CDLL(None).syscall(_CREATE_RULESET, None, 0, _GET_ABI) if sys.platform == "linux" else 0
+    truncate = (
+        _TRUNCATE if abi >= _TRUNCATE_SINCE_ABI else 0
+    )  # an older kernel refuses the whole set for this bit
+    return _deny(_WRITE_FILE | truncate | _CHANGE_DIRECTORY, protected)
 
 
 def _deny(access: int, hidden: Sequence[Path]) -> str:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from assent._device.directory.locating import RETIRED, SUCCESSOR
 from cluster.errors import ClusterError
-from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.datadir import NEXT_KEY, DataDir
 from cluster.process.config import read_config
 from cluster.process.coordinator_watches import OpenPhones
 from cluster.process.gateway_config import GatewayConfig
@@ -40,7 +40,7 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
     own = datadir.path.resolve()
     fault = deny_reading(*(path for path in paths if not own.is_relative_to(path.resolve())))
     # Their settings can name commands, which the notifier and the wallet service run outside this sandbox.
-    settings = (party.path for node in nodes for party in (node, node.beside("client")))
+    settings = (*paths, datadir.root.parent / "client", datadir.root.parent / NEXT_KEY)
     fault = fault or deny_writing(*(path for path in settings if not own.is_relative_to(path.resolve())))
     # Separately, so that a login in a directory that cannot be listed does not leave the seed readable.
     return fault or deny_reading(*logins)

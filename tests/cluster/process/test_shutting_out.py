@@ -58,6 +58,8 @@ assert hide_device_secrets(DataDir(root / "coordinator", "regtest"), ["regtest"]
 for name, act in {
     "new": lambda: (root / "regtest/notify.yaml").write_text("x"),
     "old": lambda: (root / "client/regtest/service.yaml").write_text("x"),
+    "empty": lambda: os.truncate(root / "client/regtest/service.yaml", 0),
+    "next": lambda: (root / "successor/regtest/notify.yaml").write_text("x"),
     "link": lambda: (root / "regtest/notify.yaml").symlink_to(root / "coordinator/regtest/own"),
     "rename": lambda: (root / "regtest").rename(root / "other"),
     "own": lambda: (root / "coordinator/regtest/own").write_text("x"),
@@ -72,7 +74,7 @@ for name, act in {
 
 @pytest.mark.skipif(not HAS_LANDLOCK, reason="this system has no Landlock")
 def test_a_coordinator_cannot_give_the_notifier_a_command(tmp_path: Path) -> None:
-    for name in ("regtest", "client/regtest", "coordinator/regtest"):
+    for name in ("regtest", "client/regtest", "coordinator/regtest", "successor/regtest"):
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / "client/regtest/service.yaml").touch()
     done = subprocess.run(

@@ -147,12 +147,14 @@ def test_the_remaining_destinations_hear_of_a_file_with_a_fault(home, desktop, m
     assert [message.data["code"] for message in notified.look(after_s=60)] == ["notify-failing"]
 
 
-def test_a_destination_that_a_standby_has_from_its_writer_is_not_its_own(home):
+def test_a_destination_that_a_standby_has_from_its_writer_is_not_its_own(home, types):
     client = made(home.beside("client"), "client")
     write_private(service_file(client), b"notify: [{ntfy: 'https://ntfy.example/t'}]")
     assert codes(home) == []
     write_private(client.store_role_file, b"{}")
     assert codes(home) == ["nobody-notified"]
+    write_private(notify_file(home), b"notify: [")
+    assert "ntfy at ntfy.example" in types("list")[1]
     write_private(notify_file(home), service_file(client).read_bytes())
     assert codes(home) == []
 
