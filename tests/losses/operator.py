@@ -52,7 +52,7 @@ class Operator(Machines):
     def types(self, line: str, at: str, *codes: int, **called: str) -> None:
         """Type one command of a page, and answer what it asks; `sign` and `rescue` then wait for `moves`."""
         words = shlex.split(self.meant(line, called), comments=True)
-        if words[1:2] == ["run"]:
+        if words == ["run"] or words[1:2] == ["run"]:
             self.cluster.start(at, more=words[2:])
             return
         known = {option for one in found(list(words))[0].params for option in one.opts}

@@ -16,6 +16,8 @@ def with_tail(signed, tail, identity):
     header, body = msgpack.decode(signed.letter)
     if header[1] == Kind.REQUEST:  # as it was stored, without tags
         body = body[: LAYOUTS["Request"].count]
+    if header[1] == Kind.KEYGEN_REQUEST:
+        body = body[: LAYOUTS["KeygenRequest"].count]
     if header[1] == Kind.VERDICT:
         body = body[: LAYOUTS["Verdict"].count]
     letter = msgpack.encode([header, [*body, tail]])

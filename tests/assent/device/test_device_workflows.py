@@ -139,7 +139,11 @@ def test_a_failed_recovery_asks_for_no_passphrase_and_writes_nothing(
 
 def test_the_doctor_finds_a_stopped_node_without_an_anchor(cluster: Cluster) -> None:
     problems = find_problems(DataDir(cluster.root / "home", "regtest"), ignore)
-    assert [problem.code for problem in problems] == [ProblemCode.NO_ANCHOR, ProblemCode.STOPPED]
+    assert [problem.code for problem in problems] == [
+        ProblemCode.NO_ANCHOR,
+        ProblemCode.STOPPED,
+        ProblemCode.NOBODY_NOTIFIED,
+    ]
 
 
 def test_the_node_command_loads_no_recovery_pairing_or_payment_code() -> None:

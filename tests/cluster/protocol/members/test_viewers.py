@@ -73,9 +73,9 @@ def test_a_viewer_gets_only_the_wallets_in_which_it_counts(world):
         assert (Kind.WALLET_SHOWN in kinds) is is_shown
 
 
-def test_a_viewer_may_send_only_four_kinds_of_messages():
+def test_a_viewer_may_send_only_five_kinds_of_messages():
     allowed = {kind for kind, rule in KINDS.items() if "viewer" in rule.senders}
-    assert allowed == {Kind.HELLO, Kind.MEMBERS, Kind.STATUS_QUERY, Kind.WALLET_RELAY}
+    assert allowed == {Kind.HELLO, Kind.MEMBERS, Kind.STATUS_QUERY, Kind.WALLET_RELAY, Kind.BOARD}
 
 
 def test_a_viewer_learns_nothing_of_a_clients_request(world):
@@ -124,7 +124,9 @@ def test_the_coordinator_passes_on_nothing_that_a_viewer_asks_for(world, command
     world.settle()
     assert sent
     kinds, seen = replies_to(world, lambda: [deliver(world, "till", "coord", outgoing) for outgoing in sent])
-    assert not kinds
+    assert set(kinds) == (
+        {Kind.BOARD} if command == "close" else set()
+    )  # it reads the marks of moved wallets
     assert not [e for e in seen if e.addressee in world.node_names and world.key("till") in e.letter]
     assert {r.kind for name, count in before.items() for r in world.seats[name].disk[count:]} <= {
         "complaint",
