@@ -46,6 +46,7 @@ PARTS = (
     "forwards",
     "offers",
     "paywall",
+    "restarts",
     "channel_growth",
     "dealing",
     "channel_history",

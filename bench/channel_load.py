@@ -44,8 +44,8 @@ _STOCK = (lnd.TAPROOT, "--channel-commit-interval=50ms", "--db.batch-commit-inte
 class KeptLnd(lnd.Lnd):
     """An lnd whose callers keep their connections, so that handshakes do not count as the cost of a payment."""
 
-    def __init__(self, root: Path, node: btcd.Btcd) -> None:
-        super().__init__(root, node, _STOCK)
+    def __init__(self, root: Path, node: btcd.Btcd, *, announces: bool = False) -> None:
+        super().__init__(root, node, _STOCK, announces)
         self._local = threading.local()
 
     def _post(self, path: str, **fields: object) -> Any:
@@ -184,14 +184,14 @@ def file_system(folder: Path) -> str:
 
 
 @contextmanager
-def loaded(threshold: int, members: int, book_bits: int) -> Iterator[Load]:
+def loaded(threshold: int, members: int, book_bits: int, *, announces: bool = False) -> Iterator[Load]:
     """Start all parties, with a channel of which each side owns half."""
     with ExitStack() as stack:
         parent = os.environ.get("TMPDIR", "/var/tmp")  # /tmp may be in memory
         root = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).resolve()
         node = stack.enter_context(btcd.Btcd(root / "btcd", btcd.FAUCET, tls=True))
         node.mine(432)
-        peer = stack.enter_context(KeptLnd(root / "lnd", node))
+        peer = stack.enter_context(KeptLnd(root / "lnd", node, announces=announces))
         yield stack.enter_context(wallet_beside(peer, "ours", threshold, members, book_bits))
 
 

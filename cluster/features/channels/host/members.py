@@ -27,6 +27,9 @@ HEARD_MS, ANSWER_MS = 1_000, 2_000
 
 MAX_ROUND_TRIP_MS = 3_000
 
+GONE_AFTER_MS = 2_500
+"""A member counts as stopped if it sends nothing for this long and two round trips, although it was asked twice."""
+
 _MAX_RATE_KVB = 2**32
 """Keeps the sums that follow from a reported rate within the bounds of a status."""
 
@@ -42,6 +45,8 @@ class Members:
         self._verdicts: dict[int, dict[Fact, Verdict]] = {}
         self._heard_ms: dict[int, int] = {}
         self._called_ms: dict[int, int] = {}
+        self._asked_ms: dict[int, int] = {}
+        """When each member was first asked for a reply since its last message."""
         self.signer_order = SignerOrder(group)
         self._reachable: tuple[Turn | None, list[int]] = None, []
         self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
@@ -162,6 +167,7 @@ class Members:
     def hear(self, member: int) -> bool:
         """Note any message of a member. Return True if a roll call waited for it."""
         self._heard_ms[member] = self._context.now_ms
+        self._asked_ms.pop(member, None)
         return self._called_ms.pop(member, None) is not None
 
     def call(self) -> list[int]:
@@ -190,12 +196,27 @@ class Members:
         """Note that these members spoiled a signature, or may have, so that others are asked next."""
         self.signer_order.blame(members)
 
+    def note_asked(self, member: int) -> None:
+        """Note that a round waits for a member's reply."""
+        self._asked_ms.setdefault(member, self._context.now_ms)
+
+    def can_replace(self, signers: Iterable[int]) -> bool:
+        """Return True if these signers have all stopped or are starting, and w other members are there."""
+        responsive = self._responsive()
+        return len(responsive) >= self._group.w and responsive.isdisjoint(signers)
+
+    def _responsive(self) -> set[int]:
+        now_ms, patience_ms = self._context.now_ms, GONE_AFTER_MS + 2 * self.round_trip_ms
+        return {i for i in self.awake() if now_ms - self._asked_ms.get(i, now_ms) < patience_ms}
+
     def choose_signers(self) -> tuple[int, ...]:
         """Return the t members that are likely to sign soonest. Raise Refusal if fewer are awake."""
         awake = self.awake()
         if len(awake) < self._group.t:
             raise self.too_few(self._group.t, awake)
         ranked = [member for member in self.signer_order.ranked(self._context.now_ms) if member in awake]
+        responsive = self._responsive()
+        ranked.sort(key=lambda member: member not in responsive)
         return tuple(sorted(ranked[: self._group.t]))
 
     # Figures.

@@ -95,6 +95,8 @@ class Outbox:
         self._count += 1
         self._sent[member, session_id] = _Sent(self._count, now_ms, [each.asker for each in batch])
         for each in batch:
+            if each.asker is not None:
+                self._members.note_asked(member)
             if each.is_deferrable:
                 self._windows[member].note_sent(each.order, self._count, now_ms)
         self._send(member, [Raw(each.order) for each in batch], session_id)

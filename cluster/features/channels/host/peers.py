@@ -168,11 +168,11 @@ class Connection:
         """Return True while the answer to a ping is overdue. The process ends the connection if that lasts."""
         return self.pinged_at_ms is not None and now_ms - self.pinged_at_ms >= PONG_MS
 
-    def hang_up(self) -> None:
-        """End the connection. The process connects again if the peer is wanted."""
+    def hang_up(self, *, call_back: bool = False) -> None:
+        """End the connection. The process connects again if the peer is wanted, and with `call_back` at once."""
         if self.is_open:
             self.is_open = False
-            self.actions.append(Disconnect(self.number))
+            self.actions.append(Disconnect(self.number, call_back))
 
     def check_features(self) -> None:
         """Raise Refusal unless the peer can open and close our kind of channel."""

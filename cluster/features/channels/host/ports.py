@@ -73,9 +73,13 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Disconnect:
-    """Ends a connection after the messages before. The host has forgotten it, and ignores its further events."""
+    """Ends a connection after the messages before. The host has forgotten it, and ignores its further events.
+
+    With `call_back`, a payment waits for the next connection, so the peer is called without a pause.
+    """
 
     connection: int
+    call_back: bool = False
 
 
 PeerAction = Send | Disconnect

@@ -12,6 +12,7 @@ from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.members import Members
 from cluster.features.channels.host.outbox import Deferrable, Inbox, Outbox
 from cluster.features.channels.host.records import HostRecords
+from cluster.features.channels.host.signer_order import LAG_MS
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.orders import (
     BEHIND,
@@ -157,6 +158,7 @@ class Rounds:
         members: Iterable[int] | None = None,
         is_valid: Callable[[int, R], bool] = lambda member, reply: True,
         is_enough: Callable[[Answers[R]], bool] = lambda answers: True,
+        may_replace: bool = False,
     ) -> Job[Answers[R]]:
         """Ask `members`, or all, until `need` valid replies are enough, or no more can be expected."""
         (answers,) = yield from self.ask_each(
@@ -166,6 +168,7 @@ class Rounds:
             members=members,
             is_valid=lambda index, member, reply: is_valid(member, reply),
             is_enough=lambda index, answers: is_enough(answers),
+            may_replace=may_replace,
         )
         return answers
 
@@ -179,6 +182,7 @@ class Rounds:
         is_valid: Callable[[int, int, R], bool] = lambda index, member, reply: True,
         is_enough: Callable[[int, Answers[R]], bool] = lambda index, answers: True,
         on_end: Callable[[int, Answers[R]], None] = lambda index, answers: None,
+        may_replace: bool = False,
     ) -> Job[list[Answers[R]]]:
         """Do `ask` for many orders at once. The functions get an order's index; `on_end` as soon as its round ends."""
         asked = set(range(self._group.n) if members is None else members)
@@ -191,7 +195,7 @@ class Rounds:
         while True:
             now_ms, before, reachable = self._context.now_ms, reachable, self._members.reachable()
             is_late = now_ms - started_ms >= ROUND_MS
-            touched = dict.fromkeys(open_ones if is_late or reachable != before else ())
+            touched = dict.fromkeys(open_ones if is_late or may_replace or reachable != before else ())
             while inbox.replies:
                 index, member, reply, at_ms = inbox.replies.popleft()
                 if index in open_ones and member in outcomes[index].waiting:
@@ -199,7 +203,8 @@ class Rounds:
                     touched[index] = None
             for index in touched:
                 is_done = len(outcomes[index].good) >= need and is_enough(index, outcomes[index])
-                if is_done or is_late or self._is_hopeless(outcomes[index], need, reachable):
+                gives_up = may_replace and self._waits_for_stopped(outcomes[index], now_ms - started_ms)
+                if is_done or is_late or gives_up or self._is_hopeless(outcomes[index], need, reachable):
                     on_end(index, open_ones.pop(index))
             if not open_ones:
                 inbox.lacking = None
@@ -247,9 +252,16 @@ class Rounds:
         kind: type[R],
         signers: Sequence[int],
         is_valid: Callable[[int, R], bool],
+        *,
+        may_replace: bool = False,
     ) -> Job[list[R]]:
-        """Return a valid reply of each signer in order, or blame those who gave none and raise Refusal."""
-        answers = yield from self.ask(order, kind, need=len(signers), members=signers, is_valid=is_valid)
+        """Return a valid reply of each signer in order, or blame those who gave none and raise Refusal.
+
+        With `may_replace`, it does not wait for a signer that has stopped while enough other members run.
+        """
+        answers = yield from self.ask(
+            order, kind, need=len(signers), members=signers, is_valid=is_valid, may_replace=may_replace
+        )
         missing = [signer for signer in signers if signer not in answers.good]
         if not missing:
             self._members.signer_order.note_signers(answers.took_ms, self._context.now_ms)
@@ -275,6 +287,11 @@ class Rounds:
     def is_refused[R: Reply](self, answers: Answers[R], need: int) -> bool:
         """Return True if so many members have finally refused that asking again cannot find `need` others."""
         return len(answers.refused.keys() - answers.waiting) > self._group.n - need
+
+    def _waits_for_stopped[R: Reply](self, answers: Answers[R], elapsed_ms: int) -> bool:
+        # After a stall of the host itself, the last reply may only be next in its queue.
+        lags = elapsed_ms >= max(answers.took_ms.values(), default=0) + LAG_MS
+        return lags and self._members.can_replace(answers.waiting)
 
     def _is_hopeless[R: Reply](self, answers: Answers[R], need: int, reachable: Iterable[int]) -> bool:
         expected = answers.waiting.intersection(reachable)

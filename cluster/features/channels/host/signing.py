@@ -27,7 +27,7 @@ from lightning.bolt3.commitment import untrimmed
 from lightning.book import Lock, Purpose
 from lightning.log import sessions
 from lightning.log.queries import next_number
-from lightning.log.state import Channel, Update
+from lightning.log.state import Channel, Stage, Update
 from lightning.log.steps import Offered, Step, Take
 from lightning.log.validator import apply_steps, check_offered
 from lightning.signing import KeyTask, check_nonces, combine_funding
@@ -46,13 +46,21 @@ def ask_nonces(hosted: Hosted, order: Order, signers: tuple[int, ...], count: in
             return False
         return True
 
-    replies = yield from hosted.wallet.rounds.ask_signers(order, Nonces, signers, is_valid)
+    replies = yield from hosted.wallet.rounds.ask_signers(
+        order, Nonces, signers, is_valid, may_replace=_can_change_signers(hosted)
+    )
     nonces = tuple(reply.nonces for reply in replies)
     try:
         return SignerNonces(signers, nonces, sessions.nonce_sums([sent[0] for sent in nonces]))
     except Refusal:
         hosted.wallet.members.blame(signers)
         raise
+
+
+def _can_change_signers(hosted: Hosted) -> bool:
+    """Return False during an opening, which would fail with its signers."""
+    channel = hosted.logged
+    return channel is not None and channel.stage is Stage.FUNDED
 
 
 def fresh_nonces(hosted: Hosted, place: Place, htlcs: int = 0) -> Job[SignerNonces]:
@@ -112,7 +120,9 @@ def sign_funding(
     """Return our partial signature or pre-signature of `session`, and the signatures of `tasks`."""
     wallet = hosted.wallet
     tweaks = sessions.funding_tweaks(wallet.group, hosted.channel)
-    replies = yield from wallet.rounds.ask_signers(order, Parts, nonces.ids, lambda member, reply: True)
+    replies = yield from wallet.rounds.ask_signers(
+        order, Parts, nonces.ids, lambda member, reply: True, may_replace=_can_change_signers(hosted)
+    )
     try:
         parts = [reply.psigs for reply in replies]
         return combine_funding(wallet.key, session, tweaks, nonces.nonces, parts, tasks)
@@ -128,9 +138,11 @@ def sign_theirs(hosted: Hosted, peer_nonce: bytes) -> Job[tuple[PsigWithNonce, t
     channel = hosted.channel
     number = channel.theirs[-1].number
     ahead, hosted.nonces_ahead = hosted.nonces_ahead, None
+    nonces = None
     if ahead is not None and ahead[0] == number:
-        nonces = yield from ahead[1]
-    else:
+        with suppress(Refusal):  # they were chosen before the entry showed who answers
+            nonces = yield from ahead[1]
+    if nonces is None:
         nonces = yield from fresh_nonces(hosted, Place.THEIR_COMMITMENT, _htlc_outputs(channel))
     built = sessions.their_session(hosted.wallet.group, channel, number, nonces.ids, nonces.sums, peer_nonce)
     tasks = [(built.htlc_path, digest) for digest in built.htlc_digests]

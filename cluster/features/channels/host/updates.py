@@ -109,7 +109,7 @@ def take_commitment(hosted: Hosted, talk: Talk, message: wire.CommitmentSigned) 
     if nonces is None:
         return (yield from _replace_signers(hosted, talk))
     if verification_nonce(wallet.group, hosted.channel, nonces.sums) != talk.our_nonce:
-        return talk.connection.hang_up()
+        return talk.connection.hang_up(call_back=True)
     offered = signing.offer_of(hosted, nonces, message.psig_with_nonce, talk.updates, message.htlc_signatures)
     try:
         take = yield from signing.presign(hosted, offered, nonces, *before)
@@ -214,7 +214,7 @@ def _replace_signers(hosted: Hosted, talk: Talk) -> Job[None]:
             "no set of members could sign the peer's update", Trouble.MEMBER_FAULT, "check their logs"
         )
     yield from hosted.wallet.log.commit(Rename(hosted.id, signers))
-    talk.connection.hang_up()
+    talk.connection.hang_up(call_back=True)
 
 
 def _nonce_in(hosted: Hosted, message: wire.RevokeAndAck | wire.ChannelReestablish) -> bytes:

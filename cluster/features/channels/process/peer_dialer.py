@@ -18,6 +18,9 @@ FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 60.0
 STEADY_S = 10.0
 """After a connection that lasted this long, the pauses start again at the shortest."""
 
+CALL_BACK_PAUSE_S = 0.125
+"""The first pause after a call back has failed. lnd refuses a call until it has cleared the old connection away."""
+
 MAX_ATTEMPTS = 32
 """The most attempts at one time. Each has a thread, because resolving a name and asking a proxy block."""
 
@@ -92,6 +95,13 @@ class Dialer:
             target.place = 0
             pause_s = FIRST_PAUSE_S if lasted_s >= STEADY_S else target.pause_s
             target.due_s, target.pause_s = now_s + pause_s, min(2 * pause_s, LONGEST_PAUSE_S)
+
+    def call_back(self, peer: bytes, now_s: float) -> None:
+        """Make a peer due now, however short its last connections were."""
+        if (target := self._targets.get(peer)) is not None:
+            target.place = 0
+            target.due_s = now_s
+            target.pause_s = CALL_BACK_PAUSE_S
 
     def close(self) -> None:
         """Close the sockets of all calls, including those that finish later."""

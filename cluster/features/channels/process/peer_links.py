@@ -140,6 +140,8 @@ class PeerLinks:
                 written.add(link)
             else:
                 self._end(action.connection, None)
+                if action.call_back and link.announced is not None:
+                    self._dialer.call_back(link.announced, self._clock())
         for link in written:
             link.flush()
             if link.session.outgoing:

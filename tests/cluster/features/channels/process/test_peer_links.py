@@ -19,6 +19,7 @@ from cluster.features.channels.host.ports import (
     Unreachable,
 )
 from cluster.features.channels.process import peer_links
+from cluster.features.channels.process.peer_dialer import CALL_BACK_PAUSE_S
 from cluster.features.channels.process.peer_links import MAX_HANDSHAKES, PeerLinks
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.process.config import parse_config, write_config
@@ -142,6 +143,23 @@ def test_calls_are_repeated_with_growing_pauses_until_the_peer_is_up(net):
     net.host.links.carry_out([Disconnect(first.connection)])
     net.now_s += 1
     net.until(lambda: len(net.host.of(Connected)) == 2)
+
+
+def test_a_peer_that_called_us_is_called_back_without_a_pause_however_often(net):
+    peer = net.caller()
+    peer.wanted = {}
+    peer.links.listen(peer.address)
+    net.host.wanted = {peer.id: peer.address}
+    net.turn()
+    for count in range(2, 6):
+        net.host.links.carry_out([Disconnect(net.host.of(Connected)[-1].connection, call_back=True)])
+        net.until(lambda count=count: len(net.host.of(Connected)) == count)
+    peer.links.listen("")
+    net.host.links.carry_out([Disconnect(net.host.of(Connected)[-1].connection, call_back=True)])
+    net.until(lambda: net.host.of(Unreachable))
+    peer.links.listen(peer.address)
+    net.now_s += CALL_BACK_PAUSE_S
+    net.until(lambda: len(net.host.of(Connected)) == 6)
 
 
 @pytest.mark.parametrize(

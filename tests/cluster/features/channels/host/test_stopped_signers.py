@@ -1,0 +1,89 @@
+# tier: ci
+"""A member that restarts or stops delays one payment briefly, and costs one exit lock. All times are simulated."""
+
+import pytest
+from worlds.channel_members import HOST
+from worlds.distant_channels import MSAT, Distant
+
+from cluster.features.channels.host import ports
+from cluster.features.channels.host.members import GONE_AFTER_MS
+from cluster.features.channels.host.rounds import ROUND_MS
+from cluster.features.channels.protocol.signing_orders import Draft
+
+
+class Shop(Distant):
+    """Notes how the host ends its connections."""
+
+    def __init__(self, *args, **more):
+        self.hang_ups = []
+        super().__init__(*args, **more)
+
+    def _carry(self):
+        if self.connection is not None and self.to_peer and isinstance(self.to_peer[0], ports.Disconnect):
+            self.hang_ups.append(self.to_peer[0].call_back)
+        return super()._carry()
+
+    def sale_ms(self, invoice):
+        began_ms = self.now.monotonic_ms
+        assert isinstance(self.be_paid(invoice)[0], bytes)
+        return self.now.monotonic_ms - began_ms
+
+
+def test_after_each_restart_the_peer_is_called_back_at_most_once_and_no_timer_is_awaited():
+    shop = Shop().accept()
+    for name in shop.node_names:
+        invoice, before = shop.invoice(MSAT), len(shop.hang_ups)
+        was_named = shop.node_names.index(name) in shop.channel.next_signers.ids
+        shop.restart(name)
+        assert shop.sale_ms(invoice) < GONE_AFTER_MS
+        assert shop.hang_ups[before:] == [True] * was_named
+        shop.run(ms=2_000)
+    assert shop.hang_ups
+
+
+@pytest.mark.parametrize("is_named", [True, False])
+def test_a_stopped_signer_is_awaited_only_once_and_not_until_its_report_expires(is_named):
+    shop = Shop().accept()
+    invoice, named = shop.invoice(MSAT), shop.channel.next_signers.ids
+    [spare] = set(range(4)).difference(named)
+    if not is_named:  # so that the host chooses the spare next
+        shop.hosted().parts.members.blame(named[:1])
+    shop.stop(shop.node_names[named[0] if is_named else spare])
+    assert shop.sale_ms(invoice) < 2 * GONE_AFTER_MS
+    assert shop.hang_ups == [True] and not shop.channel.must_close
+
+
+def test_a_signer_that_misses_one_order_keeps_its_place():
+    shop, missed = Shop().accept(), []
+    signer = shop.channel.next_signers.ids[0]
+
+    def lose_once(member, order, reply):
+        if member == signer and isinstance(order, Draft) and not missed:
+            missed.append(order)
+            return None
+        return reply
+
+    shop.tamper = lose_once
+    shop.sale_ms(shop.invoice(MSAT))
+    assert missed and not shop.hang_ups
+
+
+def test_a_slow_signer_that_nobody_can_replace_is_awaited():
+    shop = Shop(2, 3).accept()
+    invoice, name = shop.invoice(MSAT), shop.node_names[shop.channel.next_signers.ids[0]]
+    shop.dark.add(name)
+    shop.peer.pay(invoice.invoice, shop.blocks.tip + 147)
+    shop.run(ms=ROUND_MS // 3)
+    shop.dark.clear()
+    shop.wait(lambda: shop.peer.is_quiet)
+    assert not shop.hang_ups
+
+
+def test_a_restart_of_the_host_costs_no_exit_lock_and_no_further_connection():
+    shop = Shop().accept()
+    shop.sale_ms(shop.invoice(MSAT))
+    invoice, signers = shop.invoice(MSAT), shop.channel.next_signers
+    shop.restart(HOST)
+    shop.wait(lambda: shop.connection is not None and shop.peer.is_quiet)
+    shop.sale_ms(invoice)
+    assert not shop.hang_ups and shop.channel.next_signers.exit_lock.number == signers.exit_lock.number + 2
