@@ -26,7 +26,7 @@ from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import FrozenEverywhere, Hold, Receipt
 from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_role
-from cluster.protocol.wallets.channel_wallet import is_channel_scheme
+from cluster.protocol.wallets.channel_wallet import is_channel_scheme, is_channel_wallet
 from policy.profile.wording import remaining
 from policy.reading.alarms import MAX_FREEZE_MS
 
@@ -59,7 +59,7 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
 
     This node refuses every payment until you run `assent thaw`. If you approve them, it still signs a spend to
     the wallet itself, such as `assent cancel`, and an emergency sweep with `assent rescue`. Without --wallet, every
-    wallet is frozen. Channels can still be closed by force.
+    wallet is frozen. It shows the sum of the approved Lightning payments that only a forced close can still stop.
 
     With --everywhere, the other nodes also freeze the wallet, but only for a limited time. Set that time with
     --for; a node's policy may shorten it. Nobody can lift the other nodes' freeze early. Each node and approver
@@ -87,6 +87,7 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
             ClusterError
         ):  # a running node of another release takes the freeze, but gives no status
             _warn_of_releases(call.output, node.status().other_releases, unfrozen)
+    _warn_of_approved(call.output, result.approved_sats)
     _warn_of_others(call.output, result.not_frozen)
     _print_result(call.output, result.checked(), "frozen", [each.name for each in result.wallets])
 
@@ -148,6 +149,19 @@ def _warn_of_releases(output: Output, lines: Sequence[str], unfrozen: Sequence[s
         )
 
 
+def _warn_of_approved(output: Output, approved_sats: Mapping[str, int | None]) -> None:
+    for name, sats in approved_sats.items():
+        if sats == 0:
+            continue
+        amount = "; `assent freeze` on a member shows their sum" if sats is None else f", up to {sats:,} sat"
+        output.talk(
+            f"warning: a stolen host can still send the Lightning payments of wallet {name} that are already "
+            f"approved{amount}. To end them, run `assent channel close ID --force --wallet {name}` for each "
+            "channel, unless the machines were restored from a copy",
+            Level.WARNING,
+        )
+
+
 def _warn_of_others(output: Output, names: Sequence[str]) -> None:
     if names:
         output.talk(
@@ -159,7 +173,7 @@ def _warn_of_others(output: Output, names: Sequence[str]) -> None:
 def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
     with as_person(call) as connection:
         results = freeze_as_approver(connection, connection.person.roster, [wallet], duration_ms)
-        known = {each.charter.name for each in connection.person.wallets.values()}
+        known = {each.charter.name: each.charter for each in connection.person.wallets.values()}
         other_releases = tuple(connection.person.members.mismatches().values())
     names = [result.wallet for result in results]
     for result in results:
@@ -173,7 +187,9 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
                 Level.WARNING,
             )
     _warn_of_releases(call.output, other_releases, _unfrozen(results))
-    _warn_of_others(call.output, sorted(known.difference(names)))
+    for_channels = (name for name in names if name in known and is_channel_wallet(known[name]))
+    _warn_of_approved(call.output, dict.fromkeys(for_channels))
+    _warn_of_others(call.output, sorted(known.keys() - names))
     facts = {key: getattr(results[0], key) for key in ("wallet", "taken", "not_heard_of", "stopped", "liars")}
     lines = (f"{'frozen' if result.stopped else 'NOT STOPPED'}: {result.wallet}" for result in results)
     call.output.give(facts | {"wallets": names}, "\n".join(lines))

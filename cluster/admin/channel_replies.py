@@ -140,6 +140,7 @@ class MemberOfChannels(Struct, frozen=True):
     warnings: tuple[str, ...]  # what keeps the node from watching or closing a channel
     health: ChannelHealth | None = None
     loop_outs: LoopDebts | None = None
+    approved_sats: int = 0  # the most that approved payments can still send, also in a freeze
 
 
 class HostApproved(Struct, frozen=True):

@@ -57,6 +57,7 @@ class FreezeState(Struct, frozen=True):
     frozen_by_owner: bool
     frozen_by: tuple[Hold, ...]
     frozen_everywhere: FrozenEverywhere | None
+    approved_channel_sats: int | None = None  # what approved channel payments can still send, if known
 
 
 class ChangeTexts(Struct, frozen=True):

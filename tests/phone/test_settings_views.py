@@ -380,7 +380,14 @@ def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, look
         wallet | {"name": "lightning", "scheme": "frost LN1 f=1", "frozen_everywhere": None}
     )
     phone.reads("The channel wallet “lightning” is not frozen")
+    status["wallets"][1]["frozen_everywhere"] = wallet["frozen_everywhere"]
+    at.opens("safety")
+    phone.reads("Lightning payments that are already approved.")
+    status["channels"] = [{"wallet": "lightning", "approved_sats": 700}]
+    phone.reads("already approved, up to 700")
+    del status["channels"]
     status["wallets"].pop()
+    at.opens("frozen", wallet="savings")
     status["unread"] = {"ab": "newer-version"}
     phone.press("Done")
     phone.press("A request cannot be read here")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -17,7 +18,7 @@ from cluster.devices.person_freezes import FreezeTally, FreezeView
 from cluster.errors import ClusterError, PeerError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.roster.roster import Roster
-from cluster.protocol.wallets.channel_wallet import covered, meant
+from cluster.protocol.wallets.channel_wallet import covered, is_channel_scheme, meant
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.frozen import ONCE_IN_MS
 
@@ -69,11 +70,14 @@ class OwnerFreeze(Struct, frozen=True):
         wallets: the wallets that it covers, with channel wallets last.
         troubles: by wallet name, why it was not frozen, or the other nodes were not asked.
         not_frozen: the names of the node's wallets that can still pay.
+        approved_sats: by channel wallet, the most that the payments which this node knows to be approved can still
+            send, or None if the node does not say.
     """
 
     wallets: list[NodeWallet]
     troubles: dict[str, ClusterError]
     not_frozen: list[str]
+    approved_sats: dict[str, int | None]
 
     def checked(self) -> FreezeState:
         """Return the first wallet's state. Raise any trouble, except that of a channel wallet that is frozen here."""
@@ -83,7 +87,9 @@ class OwnerFreeze(Struct, frozen=True):
                 raise self.troubles[wallet.name]
         first = self.wallets[0]
         freezes = first.frozen_by_owner, first.frozen_by, first.frozen_everywhere
-        return FreezeState(first.name, first.rescue, bool(first.frozen), *freezes)
+        sums = self.approved_sats.values()
+        approved_sats = None if None in sums else sum(filter(None, sums))
+        return FreezeState(first.name, first.rescue, bool(first.frozen), *freezes, approved_sats)
 
 
 def freeze_as_owner(node: Node, names: Sequence[str], everywhere_ms: int = 0) -> OwnerFreeze:
@@ -108,9 +114,19 @@ def freeze_as_owner(node: Node, names: Sequence[str], everywhere_ms: int = 0) ->
         except ClusterError as error:
             troubles = {wallet.name: error for wallet in _covered([name], chosen)} | troubles
     wallets = _await_receipts(node, {wallet.name for wallet in chosen if everywhere_ms} - troubles.keys())
-    return OwnerFreeze(
-        _covered(names, wallets), troubles, [wallet.name for wallet in wallets if not wallet.frozen]
-    )
+    not_frozen = [wallet.name for wallet in wallets if not wallet.frozen]
+    return OwnerFreeze(_covered(names, wallets), troubles, not_frozen, _approved_sats(node, chosen))
+
+
+def _approved_sats(node: Node, wallets: Sequence[NodeWallet]) -> dict[str, int | None]:
+    names = [wallet.name for wallet in wallets if is_channel_scheme(wallet.scheme)]
+    reported: dict[str, int] = {}
+    if names:
+        with suppress(
+            ClusterError
+        ):  # a running node of another release takes the freeze, but gives no status
+            reported = {member.wallet: member.approved_sats for member in node.status().channels}
+    return {name: reported.get(name) for name in names}
 
 
 def _is_used_up(wallet: NodeWallet) -> bool:

@@ -1,7 +1,7 @@
 // Freezes wallets on this device or on all devices, says who can still sign, and explains recovery.
 import { banner, button, card, command, confirmed, el, facts, folded, notice, row, rows } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { day, firstDevice, moment, names, quoted, remaining } from "../words.mjs";
+import { day, firstDevice, moment, names, quoted, remaining, sats } from "../words.mjs";
 import { hasChannels } from "./channels.mjs";
 
 const DAY_MS = 24 * 3_600_000, FREEZE_MS = 3 * DAY_MS, ONCE_IN_MS = 30 * DAY_MS;
@@ -62,11 +62,20 @@ function othersNotice(status) {
     command("assent freeze --everywhere", t("safety.channels.command", { first: firstDevice() })));
 }
 
-const state = (app, wallet, { devices, isBlocked }) => [
+// Only a member knows the sum, so a treasurer is warned without one.
+function approvedNotice(status, wallet) {
+  const sum = status.channels?.find((member) => member.wallet === wallet.name)?.approved_sats;
+  const text = sum ? t("safety.channels.approved.sum", { amount: sats(sum) }) : t("safety.channels.approved");
+  return isForChannels(wallet) && sum !== 0 && notice("warn", el("p", {}, text),
+    command(`assent channel close ID --force --wallet ${wallet.name}`, t("safety.channels.approved.command", { first: firstDevice() })));
+}
+
+const state = (app, status, wallet, { devices, isBlocked }) => [
   keepOpen(app, wallet) && notice("warn", keepOpen(app, wallet)),
   isBlocked ? notice("frozen", el("b", {}, t("safety.blocked")), el("p", {}, t("safety.blocked.limit", { t: wallet.t })))
     : notice("bad", t(wallet.frozen ? "safety.can-sign" : "safety.can-sign.others", { t: wallet.t })),
   isBlocked && devices.some(([, isFrozen]) => !isFrozen) && notice("warn", t("safety.blocked.others")),
+  approvedNotice(status, wallet),
   facts(devices.map(([name, , text]) => [name, text])),
   reasons(wallet).map((text) => el("p", { class: "soft" }, text)),
   wallet.rescue?.length > 0 && el("p", { class: "soft" }, t("safety.rescue")),
@@ -121,7 +130,7 @@ function walletCard(app, status, wallet) {
   const found = freezeOf(status, wallet), isHeard = Object.values(wallet.frozen_on ?? {}).includes(false);
   return card(
     el("h2", {}, wallet.name),
-    found.isBegun ? state(app, wallet, found) : el("p", {}, t(status.heads || isHeard ? "safety.open" : "safety.open.no-share")),
+    found.isBegun ? state(app, status, wallet, found) : el("p", {}, t(status.heads || isHeard ? "safety.open" : "safety.open.no-share")),
     status.wallets.length > 1 ? folded(t("safety.only", { wallet: wallet.name }), buttons(app, status, [wallet], wallet.name)) : buttons(app, status, [wallet]));
 }
 
@@ -178,7 +187,7 @@ export async function frozen(app, { wallet: name }) {
   return {
     title: t(`frozen.title.${found.isBlocked ? "blocked" : isAlone ? "here" : found.isBegun ? "partly" : "open"}`),
     lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !issued(wallet) && [" ", t("frozen.advice")]],
-    body: [card(state(app, wallet, found)), othersNotice(status)],
+    body: [card(state(app, status, wallet, found)), othersNotice(status)],
     acts: [everywhere(app, status.wallets), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
   };
 }

@@ -17,6 +17,7 @@ from assent._device.recover.events import ChannelsForgotten
 from assent.cli.commands import run
 from assent.cli.member.theft import _way_out
 from assent.node import Node
+from cluster.features.channels.signer.payment_ends import PaymentEnds
 
 BOTH = {"vault", "channels"}
 
@@ -54,6 +55,21 @@ def test_freeze_and_thaw_cover_the_channel_wallet_unless_a_wallet_is_named(home,
     assert not frozen(home)
 
 
+@pytest.mark.parametrize(
+    ("wallet", "msat", "sats"), [("", 4_005_123, 4_006), ("", 0, 0), ("vault", 9_000, 0)]
+)
+def test_a_freeze_shows_the_approved_payments_and_what_ends_them(
+    home, capsys, monkeypatch, wallet, msat, sats
+):
+    monkeypatch.setattr(PaymentEnds, "approved_msat", lambda _: msat)
+    capsys.readouterr()
+    assert run(["freeze", "--json", "--wallet", wallet, *AT_NODE]) == 0
+    out, err = capsys.readouterr()
+    assert json.loads(out)["approved_channel_sats"] == sats
+    words = " ".join(err.split())
+    assert ("up to 4,006 sat" in words) == ("close ID --force --wallet channels" in words) == bool(sats)
+
+
 def test_a_program_freezes_and_thaws_both(home):
     node = assent.Node(home.datadir)
     assert (node.freeze().wallet, frozen(home)) == ("vault", BOTH)
@@ -77,7 +93,7 @@ def test_a_freeze_everywhere_reaches_the_other_members(home):
     assert frozen(home, "node1") == BOTH
 
 
-def test_an_approvers_freeze_covers_it(home, monkeypatch):
+def test_an_approvers_freeze_covers_it(home, monkeypatch, capsys):
     world = home.world
     connection = SimpleNamespace(
         person=world.person("ann"),
@@ -90,6 +106,7 @@ def test_an_approvers_freeze_covers_it(home, monkeypatch):
     monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext(connection))
     assert run(["freeze", *AT_NODE]) == 0
     assert frozen(home, "node1") == BOTH
+    assert "close ID --force --wallet channels" in " ".join(capsys.readouterr().err.split())
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,12 @@ __all__ = ["approve_exit", "channel_alarms", "channel_wallets"]
 def channel_wallets(node: Node, judge: Judge, now: Now) -> tuple[MemberOfChannels, ...]:
     """Return the state of each channel wallet at this node."""
     return tuple(
-        replace(_wallet(it), health=member_health(node, judge, it, now), loop_outs=_debts(it, now))
+        replace(
+            _wallet(it),
+            health=member_health(node, judge, it, now),
+            loop_outs=_debts(it, now),
+            approved_sats=-(-it.payments.ends.approved_msat() // 1_000),
+        )
         for it in _members(node)
     )
 

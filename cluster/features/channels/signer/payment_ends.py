@@ -16,7 +16,7 @@ from cluster.signer.judge.paid import PaidByChannel
 from cluster.signer.node.signing.signing import SigningHandler
 from lightning.log.certificates import ends_in
 from lightning.log.paying import has_entered
-from lightning.log.state import Payment, State
+from lightning.log.state import Payment, Stage, State
 from lightning.log.steps import End, Entry
 from lightning.values import decode
 
@@ -64,6 +64,17 @@ class PaymentEnds:
         return not self.is_held(payment) and (
             state.height > payment.last_height or has_entered(state, payment)
         )
+
+    def approved_msat(self) -> int:
+        """Return the most that can still leave, with fees, for the payments approved here or in the log."""
+        state = self._membership.state
+        if all(channel.stage in {Stage.CLOSED, Stage.ABANDONED} for channel in state.channels):
+            return 0
+        booked = (self.payment_in(booked) for booked in self._open.values())
+        approved = {payment for payment in booked if not self.is_over(payment)}
+        approved.update(held.payment for held in state.payments if held.is_approved)
+        sent_msat = sum(held.sent_msat for held in state.payments if held.payment in approved)
+        return sum(payment.msat + payment.max_fee_msat for payment in approved) - sent_msat
 
     def unsettled(self) -> tuple[bytes, ...]:
         """Return the ids of the newest booked payments whose end this member has missed."""

@@ -6,6 +6,8 @@ from worlds.channel_members import HOST
 from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.admin.node_handler import NodeHandler
+from cluster.features.channels.admin.facts import channel_wallets
+from cluster.features.channels.host.members import Members
 from cluster.features.channels.protocol.payments import PayTrouble, Progress
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
@@ -65,6 +67,32 @@ def test_an_approved_payment_gets_no_htlc_in_a_freeze_and_the_next_pays_right_af
     assert (world.failure(order).tag, world.channel.our_next_htlc_id) == ("policy-frozen", 0)
     world.answer("node0", Thaw(world.wallet.wallet_id))
     assert world.settle_orders(world.ordered())[0].preimage
+
+
+def approved_sats(world, name):
+    [wallet] = channel_wallets(world.node(name), world.node(name).judge, world.now)
+    return wallet.approved_sats
+
+
+def test_a_frozen_member_knows_what_a_host_that_ignores_the_freeze_can_send(monkeypatch):
+    world = Payers()
+    order = approved_while_the_peer_is_away(world)
+    monkeypatch.setattr(Members, "frozen", lambda _: {})
+    freeze(world, *world.node_names)
+    assert {approved_sats(world, name) for name in world.node_names} == {4_006}  # with the most fees
+    world.is_peer_up = True
+    assert world.settle_orders(order)[0].sent_msat == SMALL_MSAT
+    world.wait(lambda: approved_sats(world, "node0") == 0)
+
+
+def test_a_forced_close_ends_the_approved_payments(monkeypatch):
+    world = Payers()
+    approved_while_the_peer_is_away(world)
+    monkeypatch.setattr(Members, "frozen", lambda _: {})
+    freeze(world, *world.node_names)
+    world.close(force=True)
+    world.finish()
+    assert approved_sats(world, "node0") == 0 and not any(end.sent_msat for end in world.ends.values())
 
 
 def test_a_coordinator_that_claims_many_restarts_gets_few_extra_heartbeats():
