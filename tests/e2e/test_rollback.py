@@ -127,7 +127,7 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
     assert kept["seen_by"] == "the guard file"
     assert cast("int", kept["records_seen"]) >= newest
     cluster.stop("home")
-    anchor.write_bytes(altered(anchor.read_bytes(), -1))
+    anchor.write_bytes(altered(altered(anchor.read_bytes(), 20), -1))  # both slots
     (tmp_path / "other").mkdir()
     put_back(cluster, "home", tmp_path / "saved")
     cluster.start("home")

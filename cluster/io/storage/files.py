@@ -19,6 +19,7 @@ __all__ = [
     "write_private",
     "read_file",
     "write_public",
+    "overwrite",
     "check_private_file",
     "check_private_directory",
     "fsync_directory",
@@ -64,6 +65,30 @@ def create_private(path: Path) -> None:
 def write_public(path: Path, data: bytes, *, replace: bool = True) -> None:
     """Atomically write a world-readable file. Raise StateError on failure, or if it exists and `replace` is False."""
     _write(path, data, 0o644, replace=replace)
+
+
+def overwrite(path: Path, size: int, data: bytes, offsets: tuple[int, ...]) -> bool:
+    """Write `data` durably at each offset in turn. Return False, and write nothing, unless the file has `size` bytes.
+
+    Raise StateError if a write fails.
+    """
+    flags = os.O_WRONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
+    try:
+        descriptor = os.open(path, flags)  # each time, or a deleted file would take the writes
+    except OSError:
+        return False
+    try:
+        if os.fstat(descriptor).st_size != size:
+            return False
+        for offset in offsets:
+            if os.pwrite(descriptor, data, offset) != len(data):
+                raise OSError(errno.EIO, "the write was cut short")
+            getattr(os, "fdatasync", sync)(descriptor)  # macOS has none
+    except OSError as error:
+        raise StateError(f"{path}: {_reason(error)}", code="write-failed") from None
+    finally:
+        os.close(descriptor)
+    return True
 
 
 def check_private_file(path: Path) -> None:
