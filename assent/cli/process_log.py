@@ -54,6 +54,7 @@ _SENTENCES = {
     "keygen-failed": "a new wallet's key generation failed",
     "person-said": "an approver answered a request",
     "rejection": "an approver rejected a request",
+    "rejection-ended": "the owner ended an old rejection for its payees",
     "rejection-lifted": "an approver took a rejection back",
     "frozen": "a wallet was frozen",
     "thawed": "a wallet was thawed",

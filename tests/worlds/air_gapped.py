@@ -44,6 +44,7 @@ class Keeper:
 
     yes: bool = True
     accepts: bool = False
+    ends: bool = False
     screen: list = field(default_factory=list)
     asked: int = 0
     writes_left: int = -1
@@ -70,6 +71,10 @@ class Keeper:
 
     def shown(self, ticket, others):
         self.tell(f"approved by {', '.join(others)}")
+
+    def ends_rejection(self, person):
+        self.tell(f"end that of {person}?")
+        return self.ends
 
     def confirms(self, ticket):
         self.asked += 1

@@ -122,6 +122,12 @@ class OwnerPrompts:
         rows = [f"  approved by: {', '.join(approved) or 'no online device'}"]
         return rows + [f"  {title}: {', '.join(names)}" for title, names in groups.items() if names]
 
+    def ends_rejection(self, person: str) -> bool:
+        """Return True if the owner confirms that the rejection which was just shown has run out."""
+        return not self.rejects and confirmed_by_user(
+            f"Is that date past by your own calendar, so that these payees no longer need {person}? Type yes"
+        )
+
     def confirms(self, ticket: Ticket) -> Answer:
         """Have the owner approve a payment by typing its amount and the last characters of each address.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.protocol.messages.board import SignedStatement, Statement
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.rejections import Rejected
-from cluster.protocol.messages.types import Bytes32
+from cluster.protocol.messages.types import Bytes32, Millis
 from cluster.protocol.records.log import Body
 
 
@@ -29,3 +29,10 @@ class RejectionLifted(Body, frozen=True):
 
     rejection_id: Bytes32
     psbt_id: Bytes32
+
+
+class RejectionEnded(Body, frozen=True):
+    """The owner of an air-gapped signer has confirmed that an approver's rejection no longer binds its payees."""
+
+    person: Bytes32
+    said_at_ms: Millis

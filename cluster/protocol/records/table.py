@@ -127,7 +127,7 @@ from cluster.protocol.records.precedents import (
     KeptVerdictRecord,
     RefusalRecord,
 )
-from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
+from cluster.protocol.records.rejections import RejectionEnded, RejectionLifted, RejectionRecord
 from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
 from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
@@ -196,6 +196,7 @@ KINDS: dict[str, type[Body]] = {
     "kept-reply": KeptReplyRecord,
     "rejection": RejectionRecord,
     "rejection-lifted": RejectionLifted,
+    "rejection-ended": RejectionEnded,
     "kept-verdict": KeptVerdictRecord,
     "wait": WaitRecord,
     "wait-unsure": UnsureWaitRecord,

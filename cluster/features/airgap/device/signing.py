@@ -7,6 +7,7 @@ from functools import partial
 
 from cluster.errors import NonceError, Refused, UsageError, one_line
 from cluster.features.airgap.device.held_nonces import HeldNonces
+from cluster.features.airgap.device.old_rejections import review_rejections
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun
 from cluster.features.airgap.device.verified_quorum import VerifiedQuorum, verify_quorums
@@ -48,6 +49,7 @@ def sign(run: OfflineRun, owner: Owner, held: HeldNonces | None) -> None:
     )
     owner.shown(ticket, sorted(approving))
     _show_statements(run, ticket, owner)
+    review_rejections(run, ticket, owner)
     if ticket.judgement.role_wait is not None:
         owner.tell(_age_text(ticket.judgement.role_wait))
     decision = ticket.judgement.decision

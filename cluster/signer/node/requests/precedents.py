@@ -17,6 +17,7 @@ from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, payment_mark, request_mark
 from cluster.protocol.records.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
+from cluster.protocol.records.rejections import RejectionEnded
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
@@ -56,6 +57,7 @@ class Precedents:
         self.rejections = Rejections()
         self.kept: KeptRejections | None = None
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}
+        self._ended: set[tuple[bytes, int]] = set()
 
     def apply(self, entry: Body) -> None:
         """Note a new or replayed record."""
@@ -69,6 +71,8 @@ class Precedents:
         match entry:
             case RefusalRecord():
                 self.refused.apply(entry)
+            case RejectionEnded():
+                self._ended.add((entry.person, entry.said_at_ms))
             case SignedRecord() | ApprovalRecord() | PaymentBooked():
                 for payment in set(_precedent(entry).payments):
                     self._recent.setdefault(payment, []).append(entry)
@@ -123,7 +127,8 @@ class Precedents:
     def refusals_of(self, subject: Subject) -> tuple[EarlierRefusal, ...]:
         """Return the refusals of a request's payees, and those of its very transaction, which may pay nobody."""
         kept = () if self.kept is None else self.kept.refusals_of(subject)
-        return (*self.refused.concerning(subject), *self.rejections.binding(subject), *kept)
+        refusals = (*self.refused.concerning(subject), *self.rejections.binding(subject), *kept)
+        return tuple(it for it in refusals if (it.identity, it.said_at_ms) not in self._ended)
 
     def has_rejected(self, person: bytes, spend_id: bytes, since_ms: int) -> bool:
         """Return True if a record from before the board has an approver's rejection of a spend since `since_ms`."""

@@ -5,6 +5,7 @@ from worlds.air_gapped import DAY_MS, SafeWorld, needing
 from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
 from worlds.spends import RESCUE, STRANGER, sweep
 
+from cluster.admin.end_words import end_date
 from cluster.features.airgap.device.members import without_bundle
 from cluster.signer.node.owner_commands import Suspend
 from taproot import WalletPath
@@ -79,6 +80,25 @@ def test_one_that_the_signer_has_stored_outlasts_a_bundles_date_but_not_her_susp
     assert not firm.signs(again)
     without_bundle(world.premises(SIGNER)).apply_owner_command(Suspend(world.key("ann")))
     assert firm.signs(again)
+
+
+def test_the_owner_sees_its_dates_and_can_end_it_for_the_payees_only_after_seven_days():
+    firm = Vaulted()
+    keeper, first = firm.world.keepers[SIGNER], firm.refused()
+    [rejection] = firm.world.node("node0").signing.tickets.precedents.rejections.by_id.values()
+    keeper.ends = True
+    assert not firm.signs(first)
+    firm.later(6 * DAY_MS)
+    assert not firm.signs(firm.approved()) and "end that of ann?" not in keeper.screen
+    for days in (0, 7):
+        assert end_date(rejection.body.said_at_ms + days * DAY_MS) in "".join(keeper.screen)
+    firm.later(2 * DAY_MS)
+    assert firm.signs(firm.approved(coins="c")) and "end that of ann?" in keeper.screen
+    keeper.ends = False
+    assert firm.signs(firm.approved(coins="d")), "it stays ended"
+    assert keeper.visit.node.signing.tickets.precedents.is_refused(first.subject)
+    firm.refused(coins="e")
+    assert not firm.signs(firm.approved(coins="f")), "her next rejection binds"
 
 
 def test_it_holds_up_neither_a_higher_fee_nor_a_rescue():
