@@ -62,6 +62,14 @@ def for_restored(node: str) -> str:
     )
 
 
+def for_dead_end(wallet: str, why: str) -> str:
+    """Return the way out of a channel wallet's change that no new proposal can finish."""
+    return (
+        f"{why}; keep the old members running, close the channels (`assent channel close ID`), empty wallet {wallet}, "
+        "and make another with `assent channel setup`"
+    )
+
+
 def too_few_dealers(wallet: str, count: int, t: int) -> str:
     """Return the way out of a change that calls too many holders lost or stolen."""
     return (
@@ -124,9 +132,15 @@ def for_absent(newcomers: Sequence[str], holders: KeyHolders) -> Iterator[str]:
     )
 
 
-def for_acknowledgements(names: Sequence[str]) -> Iterator[str]:
-    """Yield what makes an epoch final."""
+def for_acknowledgements(names: Sequence[str], channel_wallet: str = "") -> Iterator[str]:
+    """Yield what makes an epoch final. A channel wallet takes no other change until then."""
     yield "destroy no old seed phrase or backup yet"
+    if channel_wallet:
+        yield f"reach {', '.join(names)}: {_REACH}"
+        yield for_dead_end(
+            channel_wallet, "if one is gone for good or was restored, the change cannot finish"
+        )
+        return
     yield (
         f"reach {', '.join(names)}: {_REACH}. One that is gone for good needs `assent member remove NAME --lost`, "
         "and one that was recovered `assent member replace NAME --new-words`"

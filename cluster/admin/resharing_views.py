@@ -64,15 +64,20 @@ def _counting(
     is_done, hold = epoch is chain.final, ""
     if roster_store.me in awaited and own.book is not None and not own.book.may_acknowledge(chain):
         hold = "forgot" if own.book.has_forgotten else "outnumbered"
-    is_passing = is_done and _awaits_handover(roster_store, chain.origin.wallet_id)
+    wallet, me = chain.origin.name, roster_store.roster.name_of(roster_store.me)
+    is_passing = _awaits_handover(roster_store, chain.origin.wallet_id)
+    if is_passing and hold == "forgot":
+        own_steps = [advice.for_dead_end(wallet, f"{me} was restored, so the change cannot finish")]
+    else:
+        own_steps = list(advice.for_hold(hold, wallet, me))
     steps = (
-        *([advice.for_handover(chain.origin.name)] if is_passing else ()),
-        *advice.for_hold(hold, chain.origin.name, roster_store.roster.name_of(roster_store.me)),
+        *([advice.for_handover(wallet)] if is_passing and is_done else ()),
+        *own_steps,
         *advice.for_other_release(map(roster_store.roster.name_of, refused)),
         *(
-            advice.when_done(chain.origin.name, epoch.target)
+            advice.when_done(wallet, epoch.target)
             if is_done
-            else advice.for_acknowledgements(waiting)
+            else advice.for_acknowledgements(waiting, wallet if is_passing else "")
         ),
     )
     return ResharingShown(
@@ -152,10 +157,18 @@ def _next_steps(
         yield advice.too_few_dealers(wallet, len(attempt.dealers), shown.holders.t_before)
         return
     yield from (advice.for_liar(lie.node, lie.what) for lie in shown.liars)
-    for declined in shown.declined:
-        yield from advice.for_hold(declined.reason, wallet, declined.node)
+    declined = {key: str(body.reason) for key, _, body in attempt.of_kind(Declined)}
     if own.book is not None and own.book.has_forgotten and roster_store.me in attempt.target.holders:
-        yield from advice.for_hold("forgot", wallet, names[roster_store.me])
+        declined[roster_store.me] = "forgot"
+    restored = [key for key, reason in declined.items() if reason == "forgot"]
+    if restored and (why := _renewal_obstacle(roster_store, attempt, restored)):
+        who = " and ".join(_named(names, restored))
+        yield advice.for_dead_end(
+            wallet, f"{who} lost records, and a new seed phrase cannot help, because {why}"
+        )
+        return
+    for key, reason in declined.items():
+        yield from advice.for_hold(reason, wallet, names[key])
     yield from advice.for_other_release(map(roster_store.roster.name_of, refused))
     barred = {*own.suspended, *roster_store.history.removed}
     yield from map(advice.for_distrusted, _named(names, barred.intersection(attempt.target.holders)))
@@ -180,6 +193,19 @@ def _for_receivers(shown: ResharingShown, attempt: Attempt, roster_store: Roster
     elif not shown.not_certified:  # all have signed, but not one transcript
         yield from advice.for_hold("outnumbered", shown.holders.wallet, "the nodes")
     yield from advice.for_absent(newcomers, shown.holders)
+
+
+def _renewal_obstacle(roster_store: RosterStore, attempt: Attempt, restored: Collection[bytes]) -> str:
+    """Return why a channel wallet could not take this change even after new seed phrases for `restored`, or ""."""
+    target = attempt.target
+    first = roster_store.charters.get(target.origin.wallet_id)
+    # Until it is linked, the change can be withdrawn, and the new seed phrases can come first.
+    if first is None or not is_channel_wallet(first) or not attempt.is_linked:
+        return ""
+    from cluster.protocol.members.channel_changes import holders_obstacle
+
+    nodes = roster_store.history.current.nodes
+    return holders_obstacle(roster_store, first, nodes, target.holders, target.t, restored)
 
 
 def _awaits_handover(roster_store: RosterStore, wallet_id: bytes) -> bool:

@@ -23,9 +23,17 @@ UNFINISHED = "its last change of members is not handed over yet"
 
 
 def holders_obstacle(
-    roster_store: RosterStore, first: Charter, nodes: Nodes, holders: Collection[bytes], t: int
+    roster_store: RosterStore,
+    first: Charter,
+    nodes: Nodes,
+    holders: Collection[bytes],
+    t: int,
+    renewing: Collection[bytes] = (),
 ) -> str:
-    """Return why a channel wallet's log could not pass safely to `t` of these holders, or ""."""
+    """Return why a channel wallet's log could not pass safely to `t` of these holders, or "".
+
+    The holders in `renewing` would first take new seed phrases.
+    """
     charter, spec = current_charter(roster_store.history, first), channel_spec(first)
     assert spec is not None  # the caller has checked
     chain, present = chain_of(roster_store.history, first), [member.identity for member in charter.members]
@@ -37,7 +45,7 @@ def holders_obstacle(
     if Exit.STOLEN in ways.values():
         return "a member's seed was stolen, and its share stays valid for good"
     # A node that takes a new seed phrase loses its promises, like one that is lost.
-    left = sum(ways.get(key, Exit.RETIRED) is Exit.RETIRED for key in present)
+    left = sum(ways.get(key, Exit.RETIRED) is Exit.RETIRED for key in present if key not in renewing)
     if left < (w := channel_quorum(charter)):
         return f"{w} of its present members must hand it over, and only {left} would be left"
     n, f = len(holders), spec.f
@@ -45,7 +53,7 @@ def holders_obstacle(
         rule = f"0 < hostile < threshold <= members - hostile, with at most {MAX_MEMBERS} members"
         return f"{t}-of-{n} with {f} hostile breaks the rule {rule}"
     # Members of both groups carry the certificate from one to the other, whatever the host does.
-    if (staying := len(set(present).intersection(holders))) < charter.t:
+    if (staying := len(set(present).intersection(holders).difference(renewing))) < charter.t:
         return f"{charter.t} of its members must stay in one change, and only {staying} would"
     return ""
 

@@ -159,9 +159,11 @@ def _own_part(health: ChannelHealth) -> Iterator[ChannelFinding]:
             )
     if health.is_handing_over:
         text = "the channels are being handed over to new members, and take no updates until that is done"
-        yield ChannelFinding(
-            "channel-handover", WARNING, text, "keep the host and all old and new members running"
+        do = (
+            "keep the host and all old and new members running; if too few of the old ones have their records, "
+            "it never ends, so close each channel with `assent channel close ID --force`"
         )
+        yield ChannelFinding("channel-handover", WARNING, text, do)
 
 
 def low_disks(names: str, *, has_coins: bool) -> ChannelFinding:

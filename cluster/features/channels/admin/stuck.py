@@ -97,6 +97,8 @@ def _findings(channel_id: str, ability: Ability) -> Iterator[ChannelFinding]:
             yield ChannelFinding("channel-at-risk", CRITICAL, *words)
         elif hindrance.code is Limit.REORGANISED:
             yield ChannelFinding("channel-reorganised", WARNING, *words)
+        elif hindrance.code is Limit.HIGH_FEE:
+            yield ChannelFinding("channel-fee-high", WARNING, *words)
         elif hindrance.code is Limit.TOO_FEW_COINS:
             yield ChannelFinding("channel-exit-coins", INFO, hindrance.why, hindrance.do)
         elif ability.is_stuck and hindrance.code is ability.condition:

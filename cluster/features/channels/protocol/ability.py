@@ -273,7 +273,8 @@ def high_fee(channel: Channel) -> Hindrance:
     return Hindrance(
         Limit.HIGH_FEE,
         f"the peer's fee rate of {rate:,g} sat/vB is above the channel's commitment_rate of {most:,g}, so it {left}",
-        "wait until the peer lowers it, or open another channel",
+        f"wait until the peer lowers it, or close it with `assent channel close {channel.id.hex()[:12]}`, "
+        "which costs most while fees are high",
     )
 
 

@@ -9,6 +9,7 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import SATS, Cluster
 from worlds.mainnet_channels import MainnetCluster
 
+from assent._client.channels.health import health_of
 from assent._client.channels.totals import totals_of
 from cluster.features.channels.host import fee_following
 from cluster.features.channels.host.receiving import Receiver
@@ -130,6 +131,27 @@ def test_above_the_cap_the_host_says_why_and_accepts_no_htlc_that_it_could_not_s
     reaches(world, 20)
     assert sha256(world.peer.results[htlc_id]).digest() == invoice.payment_hash
     assert world.shown().trouble is None and wire.Warn not in map(type, world.peer.heard)
+
+
+@pytest.mark.parametrize(
+    ("sat_vb", "code", "ending"),
+    [(400, "channel-fee-high", Ending.MUTUAL), (1_000, "channel-halted", Ending.OURS)],
+)
+def test_a_rate_that_stays_high_raises_an_alarm_whose_command_closes_the_channel(sat_vb, code, ending):
+    def findings():
+        return {it.code: it for it in health_of(world.wallet, world.roster, world.status(), []).findings}
+
+    world = mainnet().accept(1_000_000)
+    assert code not in findings()
+    world.peer.set_fee(sat_vb * SAT_VB)
+    world.run(ms=2_000)
+    world.mine(13)
+    world.run(ms=2_000)
+    alarm = findings()[code]
+    assert alarm.severity == "warning" and "`assent channel close " in alarm.do
+    assert not ability(world).receivable_msat and world.shown().view.ending is None
+    world.close(force="--force" in alarm.do)
+    assert world.finish().view.ending is ending
 
 
 def test_an_exit_at_the_highest_rate_returns_our_whole_balance_and_spends_no_wallet_coin():
