@@ -289,7 +289,7 @@ SERVICE_SECTIONS = {
             "listen": ("`127.0.0.1:8734`", "A port, or a loopback address and a port."),
             "wallet": ("the only one", "The channel wallet of the paywall and the addresses."),
             "invoices_per_second": ("`20`", "For each path or address, from 10 to 100000."),
-            "allow_tiny_payments": ("`false`", "Allow amounts under 100 sat, which use up a book cheaply."),
+            "allow_tiny_payments": ("`false`", "Allow amounts under 21 sat, which use up a book cheaply."),
             "paywall": ("none", "Up to 16 [prices](#paywall)."),
             "addresses": ("none", "Up to 16 [addresses](#addresses)."),
         },
@@ -312,7 +312,7 @@ SERVICE_SECTIONS = {
         "Lightning addresses at the domain of `url`.",
         {
             "name": (_REQUIRED, "The part before the @, in lower case."),
-            "min": ("`100sat`", "The smallest payment."),
+            "min": ("`21sat`", "The smallest payment."),
             "max": ("`1_000_000sat`", "The largest payment."),
             "description": ("`Payment to NAME`", "What payers see."),
         },

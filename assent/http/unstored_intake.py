@@ -24,6 +24,7 @@ class UnstoredIntake:
     """Serves one wallet on one event loop."""
 
     def __init__(self, desk: OfferDesk, keys: ConnectionKeys, wallet: Wallet) -> None:
+        self.wallet_id = wallet.wallet_id
         ask = partial(desk.ask, timeout_s=_ANSWER_S)
         self._sign = partial(sign_unstored, ask, keys, wallet)
         self._waiting: dict[asyncio.Future[Invoice], UnstoredWish] = {}

@@ -46,7 +46,11 @@ class WalletThread:
 
     async def run_own[Result](self, token: TokenRecord, task: Callable[[SyncedWallet], Result]) -> Result:
         """Act as `run` for the one wallet to which a token is limited."""
-        return await self.thread.run(lambda: self._call(token.wallet_id, task))
+        return await self.run_on(token.wallet_id, task)
+
+    async def run_on[Result](self, wallet_id: bytes, task: Callable[[SyncedWallet], Result]) -> Result:
+        """Call `task` with a wallet that the service has chosen itself."""
+        return await self.thread.run(lambda: self._call(wallet_id, task))
 
     async def visible(self, token: TokenRecord) -> dict[str, bytes]:
         """Return the ids of the wallets that a token may use, by name."""

@@ -21,10 +21,8 @@ from cluster.process.party import opened
 from cluster.protocol.keys.seed import Keys
 
 if TYPE_CHECKING:
-    from assent._client.channels.invoices.unstored import UnstoredWish
     from assent._client.channels.offer_replies import OfferDesk
     from assent.http.unstored_intake import UnstoredIntake
-    from taproot.spend import Invoice
 
 __all__ = ["OptionalParts"]
 
@@ -113,17 +111,17 @@ class OptionalParts:
 
             self._intake = intake_of(self._datadir, self._keys, config.wallet, self.desks)
 
-    async def _issue(self, wish: UnstoredWish) -> Invoice:
+    def _found_intake(self) -> UnstoredIntake:
         if self._intake is None:
             raise StateError(StoppedPart.SALES.consequence, code="no-channel-wallet")
-        return await self._intake.submit(wish)
+        return self._intake
 
     def _listen_in_public(self) -> None:
         if (config := self.settings.public) is not None:
             from assent.http.public.server import serving_public
 
             self._stack.enter_context(
-                serving_public(self._progress, self._datadir, self._keys, config, self._issue)
+                serving_public(self._progress, self._datadir, self._keys, config, self._found_intake)
             )
 
     def _note_failure(self, part: StoppedPart, error: ClusterError) -> None:

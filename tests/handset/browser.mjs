@@ -4,19 +4,23 @@ import { createRequire } from "node:module";
 
 const packages = createRequire(`${process.env.ASSENT_BROWSER_PACKAGES}/package.json`);
 const { chromium } = packages("playwright-core");
-const browser = await chromium.launch({
+const launch = {
   executablePath: process.env.ASSENT_CHROMIUM,
   args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run",
     ...process.argv.slice(2)],
-});
+};
+const browser = await chromium.launch(launch);
 const phones = new Map();
 
 const acts = {
-  async open({ phone, url, width = 390, height = 844, dark = false, script = "", servedBy = "" }) {
-    const context = await browser.newContext({
+  async open({ phone, url, width = 390, height = 844, dark = false, script = "", servedBy = "", profile = "", scripts = true }) {
+    const options = {
+      javaScriptEnabled: scripts,
       viewport: { width, height }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, acceptDownloads: true, locale: "en-GB",
       colorScheme: dark ? "dark" : "light", reducedMotion: "reduce", permissions: ["clipboard-read", "clipboard-write"],
-    });
+    };
+    // With a profile's folder, the phone has a Chromium of its own, which ends when the phone is closed.
+    const context = await (profile ? chromium.launchPersistentContext(profile, { ...launch, ...options }) : browser.newContext(options));
     context.setDefaultTimeout(1000 * (process.env.ASSENT_BROWSER_WAIT_S ?? 90));
     const page = await context.newPage();
     const faults = [], hosts = new Set();

@@ -135,7 +135,7 @@ def test_configure_turns_the_listener_on_and_keeps_its_routes(purse):
     assert purse.printed(*configure, "https://shop.example").splitlines()[2:5] == [
         "public listener: 127.0.0.1:8734, behind https://shop.example",
         "paywall /paid: 100 sat for a pass of 1h",
-        "address tips@shop.example: 100 to 1,000,000 sat",
+        "address tips@shop.example: 21 to 1,000,000 sat",
     ]
 
 

@@ -140,23 +140,37 @@ def test_an_address_names_the_configured_url_and_commits_to_its_metadata(wall):
         "text/plain": 'Thé "tips"',
         "text/identifier": "tips@news.example",
     }
-    assert (terms["minSendable"], terms["maxSendable"], wall.wishes) == (100_000, 10**9, [])
-    for msat in (100_000, 10**9):
+    assert (terms["minSendable"], terms["maxSendable"], wall.wishes) == (21_000, 10**9, [])
+    for msat in (21_000, 10**9):
         answer, wish = wall.get(TIPS, amount=msat, comment="=1+1"), wall.wishes.pop()
         assert (answer["routes"], answer.headers["cache-control"]) == ([], "no-store")
         assert (wish.amount_msat, wish.route, wish.description) == (msat, "address:tips", "")
+        assert (wish.comment, terms["commentAllowed"]) == ("=1+1", 100)
         assert wish.description_hash == sha256(terms["metadata"].encode()).digest()
     for reply in (terms, answer, wall.request("OPTIONS", TIPS)):
         assert reply.headers["access-control-allow-origin"] == "*"
 
 
 def test_a_bad_amount_or_name_gets_an_error_that_wallets_can_read(wall):
-    amounts = ("", 0, 99_999, 10**9 + 1, -100_000, "1e6", "100_000", "%ff", "9" * 5_000, "100000&amount=1")
+    amounts = ("", 0, 20_999, 10**9 + 1, -100_000, "1e6", "100_000", "%ff", "9" * 5_000, "100000&amount=1")
     for path, status in {f"{TIPS}x": 404, **{f"{TIPS}?amount={amount}": 400 for amount in amounts}}.items():
         answer = wall.get(path)
         assert (answer.status, answer["status"], bool(answer["reason"])) == (status, "ERROR", True)
         assert answer.headers["access-control-allow-origin"] == "*"
     assert wall.wishes == []
+
+
+@pytest.mark.parametrize(
+    ("typed", "kept"),
+    [(" a\r\nb\tc ", "a b c"), ("\x1b[2J\u202ea\0\u2028b", "[2Ja b"), ("\N{GRINNING FACE}" * 100,) * 2],
+)
+def test_a_comment_becomes_one_printable_line(wall, typed, kept):
+    assert wall.get(TIPS, amount=21_000, comment=typed).status == 200
+    assert wall.wishes[0].comment == kept
+
+
+def test_a_long_comment_is_refused_and_not_cut(wall):
+    assert (wall.get(TIPS, amount=21_000, comment="a" * 101)["code"], wall.wishes) == ("invalid-note", [])
 
 
 def behind_caddy(stack, root, wall):
@@ -198,6 +212,29 @@ def test_caddy_serves_only_the_path_that_was_judged(tmp_path):
     assert not any(
         secret in (tmp_path / "caddy.log").read_text() for secret in ("ticket", cheap["authorization"])
     )
+
+
+def test_a_dead_link_sells_nothing(wall, tmp_path):
+    for name in ("paid/story/index.html", "paid/text/index.txt", "paid/a b.html", "paid/[1].html"):
+        (tmp_path / "www" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "www" / name).write_text("sold")
+    dead = (
+        "/paid",
+        "/paid/",
+        "/paid/b",
+        "/paid/desk",
+        "/paid/desk/",
+        "/paid/*",
+        "/paid/st*/",
+        "/paid/%5Ba%5D",
+    )
+    alive = ("/paid/story/", "/paid/text/", "/paid/a%20b.html", "/paid/%5B1%5D.html", "/paid/story/?a=b")
+    with ExitStack() as stack:
+        site = behind_caddy(stack, tmp_path, wall)
+        assert ([site.get(uri).status for uri in dead], wall.wishes) == ([404] * len(dead), [])
+        assert [site.get(uri).status for uri in (*alive, "/paid/story")] == [402] * 6
+        bought = wall.buy()
+        assert {site.request("GET", uri, authorization=bought).body for uri in alive} == {b"sold"}
 
 
 def test_behind_caddy_a_crawler_cannot_name_its_own_address(limited, tmp_path):

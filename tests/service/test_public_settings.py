@@ -29,7 +29,7 @@ def test_the_guide_needs_at_most_ten_commands_with_three_of_four_nodes():
 def test_the_guides_settings_get_safe_defaults():
     public = parse_service_config(SETTINGS, "").public
     assert (public.host, public.port, public.paywall) == ("127.0.0.1", 8734, (Price("/paid", 500, 86_400),))
-    assert public.addresses == (OwnAddress("tips", 100, 1_000_000, "Payment to tips"),)
+    assert public.addresses == (OwnAddress("tips", 21, 1_000_000, "Payment to tips"),)
     assert parse_service_config("http: true", "").public is None
     assert GUIDE.count("\n    $ ") <= 12
 
@@ -48,13 +48,13 @@ def test_tiny_payments_can_be_allowed():
         *((f'paywall: [{{path: "{path}", price: 100sat}}]', ".paywall[0].path") for path in PATHS),
         *(
             (f"paywall: [{{path: /a, price: {price}}}]", ".paywall[0].price")
-            for price in (500, "0sat", "99sat", "2btc", "5USD")
+            for price in (500, "0sat", "20sat", "2btc", "5USD")
         ),
         ("paywall: [{path: /a, price: 100sat, pass: 366d}]", ".paywall[0].pass"),
         ("paywall: [{path: /a, price: 100sat}, {path: /A/, price: 200sat}]", ".paywall[1]"),
         ("addresses: [{name: Tips}]", ".addresses[0].name"),
         ("addresses: [{name: a}, {name: a}]", ".addresses[1]"),
-        ("addresses: [{name: a, min: 99sat}]", ".addresses[0].min"),
+        ("addresses: [{name: a, min: 20sat}]", ".addresses[0].min"),
         ("addresses: [{name: a, min: 1btc}]", ".addresses[0]"),
         (f"addresses: [{{name: a, description: {'a' * 201}}}]", ".addresses[0].description"),
     ],

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from hashlib import sha256
 from types import SimpleNamespace
 
@@ -12,6 +12,7 @@ from worlds.http_api import ApiClient
 from assent._client.settings.service_config import parse_service_config
 from assent.http.connections import Connections
 from assent.http.public.app import PublicApp
+from assent.http.public.checkout import Checkout
 from assent.http.server import listening_socket, running
 
 SETTINGS = """
@@ -44,6 +45,7 @@ class Paywall(ApiClient):
     def __init__(self, port):
         super().__init__(port)
         self.wishes, self.logged, self.error, self.hangs = [], [], None, False
+        self.paid, self.lookups = {}, 0
 
     async def issue(self, wish):
         self.wishes.append(wish)
@@ -53,8 +55,20 @@ class Paywall(ApiClient):
             raise self.error
         preimage, expires_s = os.urandom(32), int(time.time()) + 600
         return SimpleNamespace(
-            text=preimage.hex(), payment_hash=sha256(preimage).digest(), expires_s=expires_s
+            text=preimage.hex(),
+            payment_hash=sha256(preimage).digest(),
+            expires_s=expires_s,
+            amount_msat=wish.amount_msat,
         )
+
+    async def preimages(self, hashes):
+        self.lookups += 1
+        if self.error:
+            raise self.error
+        return {payment_hash: self.paid[payment_hash] for payment_hash in hashes if payment_hash in self.paid}
+
+    def pay(self, invoice):
+        self.paid[sha256(bytes.fromhex(invoice)).digest()] = bytes.fromhex(invoice)
 
     def check(self, uri="/paid/a", authorization="", caller=""):
         headers = {"x-forwarded-uri": uri, "authorization": authorization, "x-forwarded-for": caller}
@@ -69,6 +83,7 @@ class Paywall(ApiClient):
 def paywall(settings=SETTINGS + DEARER):
     with listening_socket("test", "127.0.0.1", 0) as listener:
         wall = Paywall(listener.getsockname()[1])
-        app = PublicApp(wall.logged.append, parse_service_config(settings, "").public, bytes(32), wall.issue)
-        with running(wall.logged.append, "public", Connections(app, None).accept(listener)):
+        config = parse_service_config(settings, "").public
+        app = PublicApp(config, bytes(32), Checkout(wall.logged.append, wall, config.invoices_per_second))
+        with closing(app), running(wall.logged.append, "public", Connections(app, None).accept(listener)):
             yield wall

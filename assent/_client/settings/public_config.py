@@ -20,7 +20,7 @@ from policy.profile.tree import Fields, Node, ProfileError, need_flag, need_text
 __all__ = ["OwnAddress", "Price", "PublicConfig", "parse_public"]
 
 _KEYS = ("url", "listen", "wallet", "invoices_per_second", "allow_tiny_payments", "paywall", "addresses")
-_TINY_SATS, _MOST_SATS, _DAY_S = 100, 100_000_000, 86_400
+_TINY_SATS, _MOST_SATS, _DAY_S = 21, 100_000_000, 86_400
 
 _URL = r"(?:https://[a-z0-9][a-z0-9.-]*|http://(?:127\.0\.0\.1|localhost|[a-z2-7]+\.onion))(?::\d{1,5})?/?"
 # An index file is also served under the path of its folder, which could have a lower price.

@@ -5,24 +5,33 @@ from __future__ import annotations
 import hmac
 import re
 import unicodedata
-from base64 import b64encode, urlsafe_b64decode
+from base64 import b64encode, urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from io import BytesIO
+from typing import NamedTuple
 from urllib.parse import unquote
 
 from assent._client.settings.public_config import Price
 from cluster.errors import Refused, UsageError
 
-__all__ = ["admits", "macaroon", "price_of"]
+__all__ = ["PassTerms", "admits", "macaroon", "price_of", "read_macaroon", "url_safe"]
 
 # A server may cut, merge, resolve or decode these again, and then serve another path than the one that was judged.
 _AMBIGUOUS = re.compile(r"[\x00-\x1f\x7f\ufffd\\;%?#]|//|[. ](?:/|$)")
+_MACAROON = re.compile(r"[\w+/-]{1,4096}", re.ASCII)
 _CREDENTIAL = re.compile(
-    r"(?:L402|LSAT) +([\w+/-]{1,4096})={0,2}:([0-9a-f]{64}|[0-9a-f]{96})", re.ASCII | re.IGNORECASE
+    rf"(?:L402|LSAT) +({_MACAROON.pattern})={{0,2}}:([0-9a-f]{{64}}|[0-9a-f]{{96}})", re.ASCII | re.IGNORECASE
 )
 _LOCATION, _IDENTIFIER = 1, 2
 """Types of fields in a macaroon's binary format 2."""
+
+
+class PassTerms(NamedTuple):
+    """The invoice that pays for a macaroon, and the end that we gave it."""
+
+    payment_hash: bytes
+    until_s: int
 
 
 def price_of(prices: Sequence[Price], uri: str) -> Price:
@@ -54,23 +63,38 @@ def macaroon(key: bytes, payment_hash: bytes, path: str, until_s: int) -> bytes:
     return b"\2" + sections + _ending(key, fields)
 
 
-def admits(key: bytes, authorization: str, path: str, now_s: float, uri: str = "") -> bool:
-    """Return True if a header has our macaroon for the price at `path`, with its invoice's preimage.
+def url_safe(token: bytes) -> str:
+    """Return a macaroon as text that needs no quoting in a cookie or a URL."""
+    return urlsafe_b64encode(token).decode().rstrip("=")
 
-    Its holder may have added caveats, and so limited it to an earlier end, or to a part of `path` that has `uri`.
-    """
-    if (given := _CREDENTIAL.fullmatch(authorization)) is None or len(given[1]) % 4 == 1:
+
+def admits(key: bytes, authorization: str, path: str, now_s: float, uri: str = "") -> bool:
+    """Return True if a header has a macaroon that `read_macaroon` accepts, with its invoice's preimage."""
+    if (given := _CREDENTIAL.fullmatch(authorization)) is None:
         return False
     preimage = bytes.fromhex(given[2])
     if len(preimage) == 48:  # l402-requests 0.9.0 decodes lnd's hex as base64, which loses nothing
         if not re.fullmatch("[0-9a-f]{64}", digits := b64encode(preimage).decode()):
             return False
         preimage = bytes.fromhex(digits)
-    fields = _verified_fields(key, urlsafe_b64decode(f"{given[1]}=="))
-    if fields[:2] != [_identifier(sha256(preimage).digest()), f"path={path}".encode()]:
-        return False
+    terms = read_macaroon(key, given[1], path, now_s, uri)
+    return terms is not None and terms.payment_hash == sha256(preimage).digest()
+
+
+def read_macaroon(key: bytes, text: str, path: str, now_s: float, uri: str = "") -> PassTerms | None:
+    """Return the terms of our macaroon for the price at `path`, or None if it is not valid now.
+
+    Its holder may have added caveats, and so limited it to an earlier end, or to a part of `path` that has `uri`.
+    """
+    if not _MACAROON.fullmatch(text) or len(text) % 4 == 1:
+        return None
+    fields = _verified_fields(key, urlsafe_b64decode(f"{text}=="))
+    if fields[1:2] != [f"path={path}".encode()]:
+        return None
     asked = unquote(uri.partition("?")[0]) or path
-    return all(_is_met(caveat, asked, now_s) for caveat in fields[2:])
+    if not all(_is_met(caveat, asked, now_s) for caveat in fields[2:]):
+        return None
+    return PassTerms(fields[0][2:34], int(fields[2].removeprefix(b"valid_until=")))
 
 
 def _identifier(payment_hash: bytes) -> bytes:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 
@@ -12,14 +12,16 @@ from assent._client.channels.offer_replies import OfferDesk
 from assent._client.datadir.records import wallets_of_client
 from assent._client.settings.public_config import PublicConfig
 from assent._client.store_gate import StoreGate
-from assent._client.syncing.state import KnownWallet
+from assent._client.syncing.state import KnownWallet, SyncedWallet
 from assent._client.tokens.connections import Connections as AppConnections
 from assent.events import Event, Progress
 from assent.http.nwc.methods import Methods
 from assent.http.nwc.relay import Relay
 from assent.http.server import listening_socket, needing_extra, running
 from assent.http.store_waits import confirmed
+from assent.http.threads import stop_threads
 from assent.http.unstored_intake import UnstoredIntake
+from assent.http.wallets import WalletThread
 from chain.connector import join_address
 from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import raise_descriptors
@@ -30,6 +32,7 @@ from taproot.spend import Invoice
 __all__ = ["PublicListening", "intake_of", "serving_public"]
 
 _NAME = "the public listener"
+_MOST_LOOKUPS = 64
 
 
 class PublicListening(Event, frozen=True):
@@ -65,21 +68,23 @@ def serving_public(
     datadir: DataDir,
     keys: Keys,
     config: PublicConfig,
-    issue: Callable[[UnstoredWish], Awaitable[Invoice]],
+    intake: Callable[[], UnstoredIntake],
 ) -> Iterator[int]:
     """Serve for the duration of a `with` block, and yield the port. Raise ConfigError if that cannot start."""
     with needing_extra(_NAME, "public"):
         from assent.http.connections import Connections
         from assent.http.public.app import PublicApp
+        from assent.http.public.checkout import Checkout
 
     if names := tuple(each.record.name for each in AppConnections(datadir, keys).live().values()):
         progress(ValidLinks(names))
     raise_descriptors()  # two full listeners would use all of the usual 1,024
-    app = PublicApp(
-        progress, config, keys.macaroon_key(), partial(_issue_as_writer, StoreGate(datadir), issue)
-    )
     with (
         listening_socket(_NAME, config.host, config.port) as listener,
+        closing(_Seller(progress, datadir, intake)) as seller,
+        closing(
+            PublicApp(config, keys.macaroon_key(), Checkout(progress, seller, config.invoices_per_second))
+        ) as app,
         closing(Methods(progress, datadir, keys)) as methods,
     ):
         relay = Relay(progress, datadir, keys, methods)
@@ -90,8 +95,26 @@ def serving_public(
             yield port
 
 
-async def _issue_as_writer(
-    store: StoreGate, issue: Callable[[UnstoredWish], Awaitable[Invoice]], wish: UnstoredWish
-) -> Invoice:
-    await confirmed(store.started())  # the invoice has no record, so it needs no write
-    return await issue(wish)
+class _Seller:
+    """The wallet of the public routes. `intake` raises ClusterError while the service has found none."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, intake: Callable[[], UnstoredIntake]) -> None:
+        self._intake = intake
+        self._store = StoreGate(datadir)
+        self._wallets = WalletThread(progress, datadir, "sales", _MOST_LOOKUPS)
+
+    async def issue(self, wish: UnstoredWish) -> Invoice:
+        await confirmed(self._store.started())  # the invoice has no record, so it needs no write
+        return await self._intake().submit(wish)
+
+    async def preimages(self, hashes: Sequence[bytes]) -> Mapping[bytes, bytes]:
+        return await self._wallets.run_on(self._intake().wallet_id, partial(_preimages, hashes))
+
+    def close(self) -> None:
+        self._wallets.close()
+        stop_threads([self._wallets.thread])
+
+
+def _preimages(hashes: Sequence[bytes], wallet: SyncedWallet) -> dict[bytes, bytes]:
+    stored = filter(None, map(wallet.ledger.index.invoices.with_hash, hashes))
+    return {invoice.record.payment_hash: invoice.paid.preimage for invoice in stored if invoice.paid}

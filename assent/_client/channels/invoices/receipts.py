@@ -115,7 +115,14 @@ class ReceiptWatch:
             return []
         route, end_ms = terms.route.decode(errors="ignore"), 1000 * terms.expires_s
         invoice = InvoiceRecord(
-            end_ms - 1000 * LIFE_S, item.payment_hash, "", "", terms.lock.msat, route, end_ms, route=route
+            end_ms - 1000 * LIFE_S,
+            item.payment_hash,
+            "",
+            "",
+            terms.lock.msat,
+            terms.note,
+            end_ms,
+            route=route,
         )
         paid = paid_record(item, invoice, self._ledger.now_ms())
         if paid is None or self._ledger.index.invoices.with_hash(item.payment_hash):

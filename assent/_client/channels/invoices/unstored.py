@@ -32,12 +32,13 @@ _TAG = "assent/unstored/client"
 
 
 class UnstoredWish(NamedTuple):
-    """An invoice to make. `route` names its receipt in the books, and the payer can read it too."""
+    """An invoice to make. `route` and the payer's `comment` name its receipt in the books. The invoice has both."""
 
     amount_msat: int
     route: str
     description: str = ""
     description_hash: bytes | None = None
+    comment: str = ""
 
 
 def mac_key(keys: ConnectionKeys, wallet_id: bytes) -> bytes:
@@ -56,9 +57,9 @@ def sign_unstored(
     """Return the verified invoice or the error for each of up to 128 wishes, by one question to the host."""
     key, group, now_s = mac_key(keys, wallet.wallet_id), group_of(wallet), int(time.time())
     asked: dict[UnstoredInvoice, NewInvoice] = {}
-    for msat, route, description, hashed in wishes:
+    for msat, route, description, hashed, comment in wishes:
         lock, note = make_invoice_lock(group.key, msat, os.urandom(32)), "" if hashed else description
-        terms = Metadata(lock, now_s + LIFE_S, route_field(route))
+        terms = Metadata(lock, now_s + LIFE_S, route_field(route), comment=comment.encode())
         metadata = terms._replace(mac=mac_of(key, terms)).packed()
         asked[UnstoredInvoice(lock.payment_hash, metadata, note, hashed)] = NewInvoice(
             lock, now_s, LIFE_S, note, hashed

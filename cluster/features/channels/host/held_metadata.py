@@ -19,7 +19,7 @@ _PAGE_OVERHEAD_BYTES = 512
 """What Python needs for a page besides its contents, rounded up."""
 
 _TAG_BYTES, _HASH_BYTES = 4, 6
-_ROW = struct.Struct(f">{_TAG_BYTES}s{_HASH_BYTES}sHB")
+_ROW = struct.Struct(f">{_TAG_BYTES}s{_HASH_BYTES}sHH")
 """The starts of a payment secret and of its payment hash, and the offset and length of the metadata."""
 
 

@@ -80,11 +80,11 @@ class Movements:
                 yield from self._payments(ended, entry.at_ms)
 
     def _receipt(self, issued: Issued, client: bytes) -> ListedMovement:
-        """List a receipt. A route is public and names a sale, but only its author reads a client's note."""
+        """List a receipt. A sale's route and comment are for the seller, but only its author reads a client's note."""
         lock = issued.asked.lock
         terms = read_metadata(lock.payment_hash, issued.metadata)
         if terms is not None:
-            note = terms.route.decode(errors="ignore")
+            note = terms.note
         else:
             note = issued.asked.note if self._invoices.is_made_by(issued, client) else ""
         amounts = lock.msat, issued.received_msat

@@ -20,7 +20,7 @@ class ListedMovement(Value, frozen=True):
         msat: the invoice's amount.
         total_msat: what arrived, or what left with the fee.
         member: the name of whoever made the invoice or the payment, or "" if the host does not know that.
-        note: a receipt's route, or its description if the asking client wrote that.
+        note: a receipt's route and comment, or its description if the asking client wrote that.
     """
 
     payment_hash: Bytes32

@@ -18,6 +18,9 @@ ADDRESS_ROUTE = "address:"
 MAX_ROUTE_BYTES = 43
 """With the other fields this makes 200 bytes, which lnd and LDK carry."""
 
+MAX_COMMENT_CHARS = 100
+"""A tip's comment follows the route, after a space. At four bytes each, these still fit an invoice and an onion."""
+
 _HEAD = struct.Struct(f">{MAC_BYTES}s{LOCK_SIZE}sQI")
 
 
@@ -28,10 +31,20 @@ class Metadata(NamedTuple):
     expires_s: int
     route: bytes
     mac: bytes = b""
+    comment: bytes = b""
+
+    @property
+    def note(self) -> str:
+        """The receipt's note in the books: its route, and then what the payer wrote."""
+        return self._tail.decode(errors="ignore")
+
+    @property
+    def _tail(self) -> bytes:
+        return self.route + b" " + self.comment if self.comment else self.route
 
     def packed(self) -> bytes:
         """Return the field's bytes. They leave out the payment hash, which the HTLC has."""
-        return _HEAD.pack(self.mac, self.lock.lock, self.lock.msat, self.expires_s) + self.route
+        return _HEAD.pack(self.mac, self.lock.lock, self.lock.msat, self.expires_s) + self._tail
 
 
 def route_field(route: str) -> bytes:
@@ -43,8 +56,9 @@ def route_field(route: str) -> bytes:
 
 def read_metadata(payment_hash: bytes, data: bytes) -> Metadata | None:
     """Parse the field without authenticating it. Return None if it is malformed."""
-    if not 0 < len(data) - _HEAD.size <= MAX_ROUTE_BYTES:
+    route, space, comment = data[_HEAD.size :].partition(b" ")
+    if not 0 < len(route) <= MAX_ROUTE_BYTES or not len(space) <= len(comment) <= 4 * MAX_COMMENT_CHARS:
         return None
     mac, lock, msat, expires_s = _HEAD.unpack_from(data)
-    terms = Metadata(InvoiceLock(payment_hash, msat, lock), expires_s, data[_HEAD.size :], mac)
+    terms = Metadata(InvoiceLock(payment_hash, msat, lock), expires_s, route, mac, comment)
     return terms if expires_s >= LIFE_S else None

@@ -36,7 +36,7 @@ def test_a_flood_takes_at_most_16_mib_and_leaves_room_for_another_client():
     finally:
         tracemalloc.stop()
     assert used <= MAX_BYTES == 16 * 2**20
-    assert counts == [69_312, 23_104, 0]
+    assert counts == [68_928, 22_976, 0]
     assert has(held, SHOP, 0) and has(held, OTHER, counts[1] - 1) and not has(held, SHOP, counts[0])
 
 
