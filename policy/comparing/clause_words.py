@@ -25,6 +25,7 @@ _UNITS: dict[str, Unit[int]] = {
     "balance_share": SHARE,
     "recipients": COUNT,
     "inputs": COUNT,
+    "outputs": COUNT,
     "confirmations": COUNT,
     "coin_age": DURATION,
     "listed_for": DURATION,

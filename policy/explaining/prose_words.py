@@ -139,6 +139,8 @@ CONDITION_WORDS: dict[str, Say] = {
     "round_trip": _flag("all of it comes back to this wallet", "it pays somebody else"),
     "recipients_up_to": _number("the number of recipients is at most", COUNT),
     "recipients_above": _number("the number of recipients is more than", COUNT),
+    "outputs_up_to": _number("the number of outputs is at most", COUNT),
+    "outputs_above": _number("the number of outputs is more than", COUNT),
     "sent_up_to": _number(f"{_SENT} at most", SATS),
     "sent_above": _number(f"{_SENT} more than", SATS),
     "total_up_to": _number(f"{_LEAVES} at most", SATS),

@@ -26,10 +26,10 @@ _NEVER_VARIED = frozenset({
 """Conditions on facts that the sample spends lack, or of which they show only one value."""
 
 _FALSE_OF_SAMPLES = frozenset({
-    "pays_any", "recipients_above", "inputs_above", "fee_above", "fee_rate_above", "fee_share_above",
+    "pays_any", "recipients_above", "inputs_above", "outputs_above", "fee_above", "fee_rate_above", "fee_share_above",
 })  # fmt: skip
 _TRUE_OF_SAMPLES = frozenset(
-    {"recipients_up_to", "inputs_up_to", "fee_up_to", "fee_rate_up_to", "fee_share_up_to"}
+    {"recipients_up_to", "inputs_up_to", "outputs_up_to", "fee_up_to", "fee_rate_up_to", "fee_share_up_to"}
 )
 """Conditions that a thief could turn the other way with more outputs, more inputs or a higher fee."""
 

@@ -167,6 +167,10 @@ def _recipients(_profile: Profile, facts: Facts) -> int:
     return len({output.payee for output in facts.spend.outputs_to_others})
 
 
+def _outputs(_profile: Profile, facts: Facts) -> int:
+    return len(facts.spend.outputs)
+
+
 def _round_trip(_profile: Profile, facts: Facts) -> Said:
     back = not facts.spend.outputs_to_others
     return Said(back, "all of it comes back to this wallet" if back else "it pays others")
@@ -213,6 +217,10 @@ PAYING = (
     *measured(
         "recipients", COUNT, _recipients, "the number of recipients is", "the number of recipients is", _WALLET,
         tags=("policy-recipients", "policy-recipients-above"),
+    ),
+    *measured(
+        "outputs", COUNT, _outputs, "the number of outputs, with change, is", "the number of outputs, with change, is",
+        _SPEND, tags=("policy-tier-outputs", "policy-outputs-above"),
     ),
 )  # fmt: skip
 """The recipient conditions, in the order of the reference page."""

@@ -69,7 +69,9 @@ def _milder(first: Tier, number: int, later: Tier) -> Iterator[Remark]:
     if rank(later) >= rank(first) or rank(first) == 3:
         return
     for bound in first.clauses:
-        if not bound.key.endswith("_up_to") or bound.key.startswith(("fee", "inputs", "recipients")):
+        if not bound.key.endswith("_up_to") or bound.key.startswith(
+            ("fee", "inputs", "outputs", "recipients")
+        ):
             continue
         higher = [c for c in later.clauses if c.key == bound.key]
         if higher and all(narrower(c, bound) for c in higher):

@@ -91,6 +91,8 @@ TOLD: dict[str, Told] = {
     "by_channel": Told("true", BY_CHANNEL, facts()),
     "recipients_up_to": Told("1", facts(), TO_TWO),
     "recipients_above": Told("1", TO_TWO, facts()),
+    "outputs_up_to": Told("2", facts(), TO_TWO),
+    "outputs_above": Told("2", TO_TWO, facts()),
     "sent_up_to": Told("500_000sat", facts(), paying(500_001)),
     "sent_above": Told("500_000sat", paying(500_001), facts()),
     "total_up_to": Told("501_000sat", facts(), paying(500_000, 1_001)),

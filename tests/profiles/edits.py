@@ -100,7 +100,7 @@ LEAVES = ("inheritance", "sweep", "lost")
 NUMBERS: dict[str, tuple[int, ...]] = {
     "sent": AMOUNTS, "total": AMOUNTS, "each": AMOUNTS, "balance_share": (1_000, 2_000, 3_000),
     "fee": (400, 1_000, 3_000), "fee_rate": (3_000, 6_000, 9_000), "fee_share": (20, 60, 120),
-    "recipients": (1, 2), "inputs": (1, 2),
+    "recipients": (1, 2), "inputs": (1, 2), "outputs": (2, 3),
 }  # fmt: skip
 VALUES: dict[str, Callable[[Random], Value]] = {
     **{key: lambda r: r.randint(0, 1) for key, made in CONDITIONS.items() if made.read is read_flag},

@@ -26,7 +26,7 @@ __all__ = ["why_unasked"]
 _DECIDABLE = frozenset(
     {
         *("asked_by", "asked_by_role", "approved_by", "by_channel", "script_types", "carries_data"),
-        *("fee_up_to", "fee_above", "inputs_up_to", "inputs_above"),
+        *("fee_up_to", "fee_above", "inputs_up_to", "inputs_above", "outputs_up_to", "outputs_above"),
     }
 )
 _DECIDABLE_WITH_CHANGE = _DECIDABLE | {

@@ -29,7 +29,7 @@ from taproot import Network
 Way = list[tuple[Profile, list[Tier]]]
 """Each policy file that must approve a spend, with those of its tiers that can have done so."""
 
-_MEASURES = ("sent", "total", "each", "fee", "fee_rate", "fee_share", "inputs", "recipients")
+_MEASURES = ("sent", "total", "each", "fee", "fee_rate", "fee_share", "inputs", "outputs", "recipients")
 _OF_THE_SPEND = frozenset(
     {f"{measure}_{side}" for measure in _MEASURES for side in ("up_to", "above")}
     | {"pays_only", "pays_any", "script_types", "carries_data", "round_trip", "consolidation"}

@@ -156,6 +156,8 @@ CONDITION_FLIPS: dict[str, tuple[str, str]] = {
     "round_trip": ("false", "true"),
     "recipients_up_to": ("2", "1"),
     "recipients_above": ("1", "2"),
+    "outputs_up_to": ("2", "1"),
+    "outputs_above": ("1", "2"),
     "sent_up_to": ("35_000sat", "34_999sat"),
     "sent_above": ("34_999sat", "35_000sat"),
     "total_up_to": ("35_500sat", "35_499sat"),
