@@ -47,6 +47,15 @@ tiers:
       # A 3-of-4 asks after 133_333sat, and a 3-of-5 after 150_000sat. Fees and approved invoices count too.
       velocity: {window: 24h, sum: 200_000sat, per: kind}
     then: approve
+  # A node adds this tier if it holds a wallet called savings, or just one other, that needs two nodes or more.
+  # A thief can then burn only these fees, and cannot split the coins into dust. A funding's fee counts too.
+  # - name: savings
+  #   when:
+  #     pays_only: wallet:savings
+  #     outputs_up_to: 2
+  #     fee_share_up_to: 2%
+  #     velocity: {window: 7d, fees: 40_000sat, per: kind}
+  #   then: approve
   - name: everything   # larger channels and invoices, and transactions out of this wallet
     when: {pays_only: anyone}
     then: ask

@@ -1,6 +1,7 @@
 """The `channels:` section: how it is read, compared, linted and explained, and what a thief could take with it."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -28,6 +29,7 @@ from policy.exposure.survey import CHANNELS_ASSUMED, survey
 from policy.judging import channel_tags
 from policy.judging.registry import TAGS
 from policy.linting.profile import Severity, lint
+from policy.profile.named_wallets import NamedWallet
 
 TEXT = texts("channels").text
 PEER = "node:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"
@@ -244,6 +246,15 @@ def test_a_new_channel_wallet_gets_the_shipped_policy():
     record = first_channel_policy(node_with("solo"), "regtest", ("laptop",), WALLET, 5)
     change = replace(shipped("solo").change, payees="")  # it has no list of known payees
     assert record.digest == replace(shipped("channels"), change=change).digest
+
+
+def test_the_tier_for_the_savings_is_the_one_that_the_shipped_policy_shows():
+    savings = NamedWallet(bytes(32), "savings")
+    profiles = node_with("solo")
+    first = profiles.read(first_channel_texts(profiles, "regtest", ("laptop",), None, savings))
+    text = re.sub(r"(?m)^  # (- name: savings|  )", r"  \1", texts("channels").text)
+    shown = profiles.read(Texts(text.replace("wallet:savings", str(savings))))
+    assert replace(shown, change=first.change).digest == first.digest
 
 
 @pytest.mark.parametrize("name", ["company", "couple", "home", "shop", "enterprise/treasury"])

@@ -311,11 +311,12 @@ class PolicySource:
         """Yield the first policies that a node with one of `policies` gave its channel wallets."""
         rules = (profile_in(own).channel_rules for own in self._own_for_channels)
         dealers = {tuple(name for name, _ in each.dealers) for layers in rules for each in layers}
-        for policy, names in product(policies, dealers):
+        named = {wallet for own in self._own_for_channels for wallet in profile_in(own).named_wallets}
+        for policy, names, savings in product(policies, dealers, (None, *sorted(named))):
             with suppress(ValueError, ClusterError):
                 profiles = Profiles(profile_of_texts, self._network)
                 profiles.adopt(_texts(policy, ""), NO_WALLET, at_ms=0, policy_ms=0)
-                if (texts := first_channel_texts(profiles, self._network, names)) is not None:
+                if (texts := first_channel_texts(profiles, self._network, names, None, savings)) is not None:
                     yield starting_policy(texts, self._network)
 
     def _candidates(self, peer: NodeEntry) -> Iterator[StartingPolicy]:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from cluster.errors import Refused
+from cluster.features.channels.protocol.savings import savings_among
 from cluster.features.channels.signer.policy import channel_policy_lines, first_channel_policy
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, stored_message
 from cluster.protocol.oracles.independence import blinding_fault
+from cluster.protocol.payees.known_wallets import KnownWallets
+from cluster.protocol.payees.our_wallets import our_wallets
 from cluster.protocol.records.journal import ChannelTerms
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster
@@ -15,6 +18,7 @@ from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness, channe
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.judge.profiles import Profiles
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.oracles import OracleRule
 
 
@@ -38,8 +42,9 @@ def check_policy(
     charter: Charter, roster: Roster, me: bytes, profiles: Profiles, terms: ChannelTerms | None
 ) -> None:
     """Raise BadMessage unless this node can make the wallet's policy, and nobody could deceive it by its oracles."""
+    dealers, savings = (roster.name_of(me),), NamedWallet(bytes(32), "savings")
     try:
-        first_channel_policy(profiles, charter.network, (roster.name_of(me),), charter.wallet_id, 0, terms)
+        first_channel_policy(profiles, charter.network, dealers, charter.wallet_id, 0, terms, savings)
     except ValueError:  # with the copied rules, it can exceed the size of a policy file
         raise BadMessage(
             "channel-shape", "this node's rules cannot be copied; give its own policy a `channels` section"
@@ -78,18 +83,34 @@ def _oracles(profiles: Profiles) -> OracleRule | None:
 def policy_lines(plan: WalletProposal, roster: Roster, profiles: Profiles) -> tuple[str, ...]:
     """Tell the owner which policy this node will apply to a proposed channel wallet."""
     charter, dealers = plan.charter, _dealers(plan, roster)
-    return channel_policy_lines(profiles, charter.network, dealers, w=channel_quorum(charter), n=charter.n)
+    savings, w = _savings(plan, roster, profiles.wallets), channel_quorum(charter)
+    return channel_policy_lines(profiles, charter.network, dealers, w=w, n=charter.n, savings=savings)
 
 
 def store_first_policy(plan: WalletProposal, roster: Roster, profiles: Profiles, turn: Turn) -> None:
     """Store the policy of a channel wallet whose key has just been made."""
     charter = plan.charter
-    dealers = _dealers(plan, roster)
+    dealers, savings = _dealers(plan, roster), _savings(plan, roster, profiles.wallets)
     record = first_channel_policy(
-        profiles, charter.network, dealers, charter.wallet_id, turn.now.wall_ms, plan.terms
+        profiles, charter.network, dealers, charter.wallet_id, turn.now.wall_ms, plan.terms, savings
     )
     if record is not None:
         turn.store(record, charter.wallet_id)
+
+
+def _savings(plan: WalletProposal, roster: Roster, known: KnownWallets) -> NamedWallet | None:
+    """Return the wallet that may be paid unasked. Its id is written into the policy, so a later namesake gains nothing.
+
+    A set-up makes the savings just before, so they may still lack their backups. They are not paid until then.
+    """
+    in_use = [wallet for wallet in plan.earlier if not known.is_moved(known.wallets[wallet.wallet_id])]
+    finished = [wallet for wallet in in_use if wallet.may_receive] or in_use
+    current = (known.wallets[wallet.wallet_id].with_acks() for wallet in finished)
+    savings = savings_among(our_wallets(current, roster, known.suspended))
+    # One stolen device must not be able to move the earnings to a wallet that it can spend alone.
+    if savings is None or savings.charter.t < 2:
+        return None
+    return NamedWallet(savings.wallet_id, savings.charter.name)
 
 
 def _dealers(plan: WalletProposal, roster: Roster) -> tuple[str, ...]:

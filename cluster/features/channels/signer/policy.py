@@ -12,6 +12,7 @@ from cluster.protocol.requests.policy_changes import rule_of
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of
 from policy.profile.change_rule import ChangeRule
 from policy.profile.channels import COMMITMENT_RATE, MAINNET_COMMITMENT_RATE
+from policy.profile.named_wallets import NamedWallet
 from policy.profile.oracles import MAX_AGE_MS, OracleRule
 from policy.profile.wording import duration, rate, sats
 
@@ -52,7 +53,7 @@ tiers:
       sent_up_to: 50_000sat
       velocity: {{window: 24h, sum: 200_000sat, per: kind}}
     then: approve
-  - name: everything
+{savings}  - name: everything
     when: {{pays_only: anyone}}
     then: ask
 
@@ -60,6 +61,16 @@ change:
 {change}
 """
 """The rules of `configs/channels.yaml`. A node reads no file, so a test keeps the two equal on test networks."""
+
+_SAVINGS = """\
+  - name: savings
+    when:
+      pays_only: {wallet}
+      outputs_up_to: 2
+      fee_share_up_to: 2%
+      velocity: {{window: 7d, fees: 40_000sat, per: kind}}
+    then: approve
+"""
 
 _DEALER_CAP = '"{}": 0.5btc'
 
@@ -74,7 +85,11 @@ _ORACLES = (
 
 
 def first_channel_texts(
-    profiles: Profiles, network: str, dealers: tuple[str, ...], terms: ChannelTerms | None = None
+    profiles: Profiles,
+    network: str,
+    dealers: tuple[str, ...],
+    terms: ChannelTerms | None = None,
+    savings: NamedWallet | None = None,
 ) -> Texts | None:
     """Return the built-in policy with these dealers, or None if the node's own policy already has `channels:`.
 
@@ -90,6 +105,7 @@ def first_channel_texts(
     cap_sats, dealer, peers = terms or (0, "", None)
     text = _BUILT_IN.format(
         terms=_terms_text(cap_sats, peers),
+        savings=_SAVINGS.format(wallet=savings) if savings else "",
         network=network,
         commitment_rate=rate(MAINNET_COMMITMENT_RATE if network == "mainnet" else COMMITMENT_RATE),
         receive_only=str(is_receive_only).lower(),
@@ -108,16 +124,23 @@ def first_channel_policy(
     wallet_id: bytes,
     wall_ms: int,
     terms: ChannelTerms | None = None,
+    savings: NamedWallet | None = None,
 ) -> PolicyRecord | None:
     """Return the record to store together with a new channel wallet, or None if the node's own policy applies."""
-    texts = first_channel_texts(profiles, network, dealers, terms)
+    texts = first_channel_texts(profiles, network, dealers, terms, savings)
     if texts is None or wallet_id in profiles.kept:
         return None
     return profiles.entry_of(texts, wallet_id, at_ms=wall_ms, policy_ms=wall_ms)
 
 
 def channel_policy_lines(
-    profiles: Profiles, network: str, dealers: tuple[str, ...], *, w: int, n: int
+    profiles: Profiles,
+    network: str,
+    dealers: tuple[str, ...],
+    *,
+    w: int,
+    n: int,
+    savings: NamedWallet | None = None,
 ) -> tuple[str, ...]:
     """Tell an owner who is asked to approve a channel wallet which policy this node will apply to it."""
     own = profiles.profile_for(NO_WALLET)
@@ -132,10 +155,20 @@ def channel_policy_lines(
         "0.02btc without asking you, accepts channels from any peer, pays invoices of up to 50_000sat through them "
         f"until {sats(daily_sats)} in 24 hours, counting fees and invoices that you approved, and asks you about "
         "every other payment, or the approvers of your own policy; your rescue address and deny rules are copied",
+        *(_savings_lines(savings)),
         f"it trusts {' and '.join(dict.fromkeys(dealers))} to deal the secrets of channels that hold up to 0.5btc; "
         "a dealer that is hostile while it deals can take them",
         *cap,
         *oracles,
+    )
+
+
+def _savings_lines(savings: NamedWallet | None) -> tuple[str, ...]:
+    if savings is None:
+        return ()
+    return (
+        f"it also moves any amount to your wallet {savings.name} without asking, for fees of up to 2% and 40_000sat "
+        "in 7 days",
     )
 
 

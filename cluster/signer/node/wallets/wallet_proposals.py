@@ -81,6 +81,8 @@ class WalletProposal:
 
     No owner could judge any other id, and set-up approves by the charter alone.
     """
+    earlier: tuple[Wallet, ...] = ()
+    """This node's wallets when the proposal came. A later one cannot change what the owner's prompt says of them."""
 
     @property
     def digest(self) -> bytes:
@@ -113,6 +115,7 @@ class WalletProposals:
                     message.header.expires_at_ms,
                     request=(request,),
                     succeeds=message.body.succeeds if message.body.succeeds in self._wallets else None,
+                    earlier=tuple(self._wallets.values()),
                 )
             case CharterAnswered(charter_digest=subject, yes=yes):
                 self.all[subject].stage = Stage.AGREED if yes else Stage.DECLINED

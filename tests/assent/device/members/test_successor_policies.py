@@ -15,6 +15,7 @@ from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Profiles, Texts
+from policy.profile.named_wallets import NamedWallet
 
 POLICIES = {"savings": "solo", "channels": "channels", "channels-2": "channels"}
 
@@ -69,7 +70,7 @@ def test_an_air_gapped_signer_gets_none_that_needs_a_clock(world):
 def first_for_channels(own, dealer="laptop"):
     profiles = Profiles(profile_of_texts, "regtest")
     profiles.adopt(own, NO_WALLET, at_ms=1, policy_ms=1)
-    return first_channel_texts(profiles, "regtest", (dealer,))
+    return first_channel_texts(profiles, "regtest", (dealer,), None, NamedWallet(bytes(32), "savings"))
 
 
 @pytest.mark.parametrize("is_known", [True, False], ids=["first policies", "one was changed"])
