@@ -1,6 +1,7 @@
 """The names that `import assent` offers. None is ever removed."""
 
 from assent._client.addresses.addresses import NewAddress
+from assent._client.channels.collected import Collected
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus
 from assent._client.channels.payments.choosing import Via
@@ -150,6 +151,7 @@ __all__ = [
     "ChannelWarning",
     "ChannelWarningCode",
     "ChannelPayment",
+    "Collected",
     "LoopOut",
     "LoopOutStatus",
     "Via",

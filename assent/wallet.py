@@ -17,6 +17,7 @@ from assent._client.books.export import csv_lines
 from assent._client.books.labels import set_label
 from assent._client.books.unpaid_reports import confirmed_export, confirming_absence
 from assent._client.channels import overview as channel_overview
+from assent._client.channels.collected import Collected
 from assent._client.channels.invoices import handing_out, invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
@@ -551,6 +552,29 @@ class Wallet(WalletAccess):
         """Return all loop outs of this wallet as stored, newest first."""
         with self._opened() as wallet:
             return list_loop_outs(wallet.ledger, -1)
+
+    def collect(
+        self,
+        *,
+        to: str = "",
+        renew: str = "",
+        close: str = "",
+        fee: str = "",
+        within: int = 6,
+        wait_s: float = 0,
+    ) -> Collected:
+        """Move this channel wallet's coins to the savings, or to the wallet `to`, except the reserve for forced closes.
+
+        A channel's balance moves too only if `renew` or `close` has its id. After `close` it receives nothing more.
+        Raises Waiting while a peer, an approval or a close's six blocks are missing. Repeat the call to continue.
+        """
+        from assent._client.channels.collecting import Collecting, collect
+
+        check_type(str, to=to, renew=renew, close=close)
+        asked = Collecting(to, [renew] if renew else [], [close] if close else [], fee_of(fee, within))
+        self._prepare()
+        with self._paying(wait_s) as command:
+            return collect(command, replace(asked, front_end="python"))
 
     def bump_fee(
         self,

@@ -13,6 +13,7 @@ __all__ = [
     "BookProgressed",
     "CancellingPlanned",
     "ChannelCancelled",
+    "ChannelEmptied",
     "ChannelProgressed",
     "ChannelVerified",
     "ClosingPlanned",
@@ -159,6 +160,26 @@ class CancellingPlanned(Event, frozen=True):
             f"{text}\n  warning: by default, an lnd peer then accepts no other channel from you for 2,016 blocks, "
             f"unless its owner runs {abandon_command(channel)}"
         )
+
+
+class ChannelEmptied(Event, frozen=True):
+    """A channel's balance is about to be taken out. `left_sats` can be received after a close; None for a renewal."""
+
+    level: ClassVar[Level] = Level.WARNING
+    short_id: str
+    to: str
+    left_sats: int | None
+
+    def describe(self) -> str:
+        """Return what follows, and what a close does to receiving."""
+        text = f"once channel {self.short_id} is closed, all but the reserve moves to wallet {self.to}"
+        if self.left_sats is None:
+            return text
+        if not self.left_sats:
+            return (
+                f"{text}\n  nobody can then pay this wallet over Lightning, until a peer opens a new channel"
+            )
+        return f"{text}\n  the wallet can then receive only {sats(self.left_sats)}"
 
 
 class ClosingPlanned(Event, frozen=True):

@@ -14,12 +14,16 @@ from chain.source import ChainTx
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from policy.profile.wording import sats
 
 __all__ = [
     "ClosingTx",
     "ExitTerms",
     "closing_txs",
+    "closed_by",
     "has_accounts",
+    "held_in_channels_sats",
+    "in_channels_advice",
     "read_accounts",
     "read_exit_terms",
     "revert_removed_closes",
@@ -98,6 +102,40 @@ def read_accounts(ledger: Ledger) -> dict[bytes, ChannelAccountRecord]:
     """Return the newest account of each channel, by its id."""
     rows = ledger.book.rows("SELECT channel, body FROM channel_account ORDER BY channel")
     return {channel: decode(body, ChannelAccountRecord) for channel, body in rows}
+
+
+def held_in_channels_sats(ledger: Ledger) -> int:
+    """Return what is ours in channels, as last seen, and has not returned to the wallet."""
+    live = {AccountStage.OPENING, AccountStage.OPEN, AccountStage.CLOSING}
+    accounts = [account for account in read_accounts(ledger).values() if account.stage in live]
+    txs = list(closing_txs(ledger.book)) if accounts else []
+    returned = {source for tx in txs if tx.height and not tx.spent_sats for source in tx.sources}
+    return sum(
+        max(0, (account.owned_msat or 0) // 1000 - account.returned_sats)
+        for account in accounts
+        if account.funding not in returned
+    )
+
+
+def in_channels_advice(ledger: Ledger) -> str:
+    """Return how to get at what the channels hold, for a payment that lacks coins; or "" if they hold nothing."""
+    if not (held_sats := held_in_channels_sats(ledger)):
+        return ""
+    return (
+        f"{sats(held_sats)} is in channels, and can be paid on chain only after `assent channel renew ID` or "
+        "`assent channel close ID`; `assent channel list` shows them"
+    )
+
+
+def closed_by(ledger: Ledger, digits: str) -> bytes | None:
+    """Return the id of the channel that a transaction closes, if its txid starts with these digits."""
+    accounts = read_accounts(ledger).values()
+    txs = list(closing_txs(ledger.book)) if accounts else []
+    for account in accounts:
+        txids = [account.closing_txid, *(tx.txid for tx in txs if account.funding in tx.sources)]
+        if any(txid[::-1].hex().startswith(digits) for txid in txids):
+            return account.channel
+    return None
 
 
 def write_accounts(

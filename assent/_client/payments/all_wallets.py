@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from functools import cached_property
 
+from assent._client.payment_state.channel_accounts import closed_by
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.wording import short_id_advice
 from assent.events import ignore
@@ -20,6 +21,7 @@ from policy.profile.wording import shown
 __all__ = ["AllWallets", "all_wallets"]
 
 _WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
+_TXID_START = re.compile(r"[0-9a-f]{6,64}")
 _SHOWN_DIGITS = 12
 
 
@@ -105,12 +107,26 @@ class AllWallets:
                 f"several payments match {shown(name, 64)}; give more digits of the id", code="ambiguous-id"
             )
         if not matches:
+            self._check_is_no_close(name, is_exact=is_exact)
             advice = "" if is_exact else f"{short_id_advice(name)}; see `assent payments`"
             raise UsageError(
                 f"there is no payment with the id, txid or key '{shown(name, 128)}'{advice}",
                 code="unknown-payment",
             )
         return matches[0]
+
+    def _check_is_no_close(self, name: str, *, is_exact: bool) -> None:
+        """Raise UsageError if `name` is the txid of a channel's close. A program learns only of its own wallet's."""
+        if not (_WHOLE_ID if is_exact else _TXID_START).fullmatch(digits := name.strip().lower()):
+            return
+        for holder in (each for each in self._names if each == self.here or not is_exact):
+            if (channel := closed_by(self[holder], digits)) is not None:
+                named = f"{channel.hex()[:_SHOWN_DIGITS]} --wallet {holder}"
+                raise UsageError(
+                    f"{digits[:_SHOWN_DIGITS]} is no payment, but the close of a channel; raise its fee with "
+                    f"`assent channel close {named} --fee RATE`, unless it is forced, where the members do that",
+                    code="unknown-payment",
+                )
 
 
 def _unreadable(name: str, cause: str) -> StateError:

@@ -7,6 +7,7 @@ import click
 from assent.cli.channel.accepting import accept
 from assent.cli.channel.books import deal, upload
 from assent.cli.channel.closing import close
+from assent.cli.channel.collecting import collect
 from assent.cli.channel.hints import hint, use_hint
 from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
@@ -34,6 +35,7 @@ __all__ = ["channel"]
         loop_outs,
         hint,
         use_hint,
+        collect,
         renew,
         close,
         address,

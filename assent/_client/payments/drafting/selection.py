@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
+from assent._client.payment_state.channel_accounts import in_channels_advice
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
@@ -252,6 +253,7 @@ class Selector:
                 waiting_sats = sats(sum(coin.amount_sats for coin in waiting))
                 parts.append(f"{waiting_sats} of change needs a block, since its unconfirmed chain is full")
             parts.append(self.coins.explain_unavailable())
+            parts.append(in_channels_advice(self.coins.wallet.ledger))
             raise ChainError("; ".join(filter(None, parts)), code="insufficient-funds") from None
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from assent._client.addresses.payee_names import ask_own_node, check_claims, claims_of
+from assent._client.payment_state.channel_accounts import in_channels_advice
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status, life_ms
 from assent._client.payment_state.reporting import Reporter
@@ -353,11 +354,12 @@ class _Intake:
                     "the balance is unknown until this new writer has scanned the chain; try again",
                     code="scan-unfinished",
                 )
-            raise ChainError(
-                f"insufficient funds: {sats(left_sats)} is left, not counting frozen coins and queued payments; "
+            parts = (
+                f"insufficient funds: {sats(left_sats)} is left, not counting frozen coins and queued payments",
                 f"{sats(needed_sats - left_sats)} more needed",
-                code="insufficient-funds",
+                in_channels_advice(self._wallet.ledger),
             )
+            raise ChainError("; ".join(filter(None, parts)), code="insufficient-funds")
 
     @cached_property
     def _is_scan_due(self) -> bool:
