@@ -170,6 +170,33 @@ def _growth(
     )
 
 
+def _pages(paywall: Paywall) -> Table:
+    """Compare a browser's page, and its question whether it has paid, with a program's challenge."""
+    browser = "Accept: text/html,application/xhtml+xml\r\n"
+    cookie = paywall.first_cookie(browser)
+    callers = {"challenge": "", "page": browser, "poll": f"Cookie: {cookie}\r\nX-Assent-Invoice: 0\r\n"}
+    count, rows, costs_ms = UNPAID // 10, [], []
+    for name, paywall.headers in callers.items():
+        _say(f"{count:,} of each {name}")
+        paywall.ask(repeat("", count // 4), Answers())
+        before, answers = _sizes(paywall.load)["service"], Answers()
+        cost = cost_of(paywall.load.pids(), partial(paywall.ask, repeat("", count), answers))
+        after = _sizes(paywall.load)["service"]
+        if answers.statuses[409 if name == "poll" else 402] != count:
+            raise RuntimeError(f"{name}: {answers.statuses}")
+        costs_ms.append(cost.cpu_ms["client"] / count)
+        growth = after.memory_kib - before.memory_kib, (after.files - before.files).total()
+        rows.append((name, costs_ms[-1], costs_ms[-1] / costs_ms[0], *growth))
+    paywall.headers = ""
+    return Table(
+        "paywall_pages",
+        f"The service during {count:,} requests of each kind, at the raised limit",
+        ("request", "CPU (ms)", "ratio", "KiB more", "disk bytes"),
+        tuple(rows),
+        (f"An idle service writes {IDLE_BYTES:,} bytes in {IDLE_EVERY_S} s.",),
+    )
+
+
 def _sale(paywall: Paywall) -> Figures:
     began_s = time.monotonic()
     invoice = paywall.load.shop.bill(PRICE_SATS)
@@ -300,5 +327,6 @@ def tables() -> Iterator[Table]:
             paywall.await_invoices()
             yield _flood(paywall, limit)
             yield _meanwhile(paywall, limit)
+        yield _pages(paywall)
         yield _receipts(paywall)
         yield _passes(paywall)

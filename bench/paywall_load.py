@@ -55,6 +55,8 @@ class Paywall:
     def __init__(self, load: Load) -> None:
         self.load, self._port, self._numbers = load, free_port(), itertools.count()
         self.passes: list[str] = []
+        self.headers = ""
+        """More lines for each request."""
         self._file = load.world.cluster.datadir(CLIENT) / NETWORK / "service.yaml"
         self._private = self._file.read_text()
 
@@ -82,7 +84,7 @@ class Paywall:
         number = next(self._numbers)
         return (
             f"GET /l402 HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Forwarded-Uri: /paid/{number}\r\n"
-            f"X-Forwarded-For: {_SOURCES[number % _SOURCES.num_addresses]}\r\n"
+            f"X-Forwarded-For: {_SOURCES[number % _SOURCES.num_addresses]}\r\n{self.headers}"
             + (f"Authorization: L402 {credential}\r\n\r\n" if credential else "\r\n")
         ).encode()
 
@@ -99,6 +101,11 @@ class Paywall:
         answers = Answers()
         answers.add(asyncio.run(asyncio.wait_for(self._exchange(credential), PATIENCE_S)))
         return answers
+
+    def first_cookie(self, headers: str) -> str:
+        """Return the name and value of the cookie that a request with these lines gets."""
+        self.headers = headers
+        return re.findall(r"set-cookie: ([^;]+)", asyncio.run(self._exchange("")))[0]
 
     def ask(self, credentials: Iterable[str], answers: Answers) -> None:
         """Make a request with each credential, which may be empty, from `CALLERS` callers without a pause."""

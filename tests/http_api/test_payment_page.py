@@ -1,57 +1,21 @@
 """The pages that a browser gets from the paywall and from an address, and the cookies that keep its pass."""
 
 import gc
-import re
 import time
 import tracemalloc
 from html import unescape
-from http.cookies import SimpleCookie
 from types import SimpleNamespace
 from urllib.parse import quote
 
 import pytest
-from worlds.paywall import SETTINGS, paywall
+from worlds.paywall import SETTINGS, Reader, attribute, link_on, paywall, polling
 
 from cluster.errors import PeerError, Refused
 from cluster.features.channels.protocol.receivable import Shortfall
 from cluster.protocol.inputs.lnurl import read_lnurl
 
-ACCEPT = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
 TIPS = "/.well-known/lnurlp/tips"
 MARKUP = "\"'><script>alert(1)</script>{0}"
-
-
-class Reader:
-    """A browser that sends every cookie to every path."""
-
-    def __init__(self, wall):
-        self.wall, self.cookies = wall, {}
-
-    def get(self, path, **headers):
-        cookie = "; ".join(f"{name}={morsel.value}" for name, morsel in self.cookies.items())
-        answer = self.wall.request("GET", path, **{"accept": ACCEPT, "cookie": cookie, **headers})
-        for header in answer.headers.get_all("set-cookie", ()):
-            self.cookies |= SimpleCookie(header)
-        self.cookies = {name: morsel for name, morsel in self.cookies.items() if int(morsel["max-age"]) > 0}
-        return answer
-
-    def open(self, uri="/paid/a", **headers):
-        return self.get("/l402", **{"x-forwarded-uri": uri, **headers})
-
-    def poll(self, page, uri="/paid/a"):
-        return self.open(uri, **polling(page)).status
-
-
-def polling(page):
-    return {"accept": "*/*", "x-assent-invoice": attribute(page, "data-hash")}
-
-
-def attribute(page, name):
-    return unescape(re.search(f' {name}="(.*?)"', page.body.decode())[1])
-
-
-def link_on(page):
-    return re.search('href="lightning:(.*?)"', page.body.decode())[1]
 
 
 @pytest.fixture

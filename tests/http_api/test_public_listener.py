@@ -11,7 +11,7 @@ import pytest
 from worlds.channel_client import Purse, lay_down
 from worlds.homely import PASS
 from worlds.http_api import ApiClient, new_token
-from worlds.paywall import SETTINGS, Paywall, paywall
+from worlds.paywall import SETTINGS, Paywall, Reader, attribute, link_on, paywall
 from worlds.ports import free_port
 
 from assent._client.channels.news_line import news_line
@@ -94,12 +94,32 @@ def test_a_bought_pass_survives_a_restart_and_needs_no_cluster_or_file(purse):
     ]
 
 
+def test_a_browser_gets_its_pass_once_the_receipt_is_booked(purse):
+    reader = Reader(purse.wall)
+    with started(purse) as parts:
+        [page] = served(purse, parts, reader.open)
+        assert reader.poll(page) == 402
+        purse.cluster.be_paid(SimpleNamespace(invoice=link_on(page)))
+        payment_hash = bytes.fromhex(attribute(page, "data-hash"))
+        purse.serve(lambda wallet: wallet.ledger.index.invoices.with_hash(payment_hash))
+        assert (reader.poll(page), reader.open().status) == (307, 200)
+
+
 def test_asking_for_invoices_fills_no_disk(purse):
     def stored():
         with purse.opened() as (client, _):
             return client.party.store.head, [len(seat.disk) for seat in purse.cluster.seats.values()]
 
-    requests = [purse.wall.check, lambda: purse.wall.get("/.well-known/lnurlp/tips", amount=100_000)] * 20
+    def view():
+        reader = Reader(purse.wall)
+        page = reader.open()
+        assert reader.poll(page) == 402
+        return page
+
+    def tip():
+        return purse.wall.get("/.well-known/lnurlp/tips", amount=100_000, comment="thanks")
+
+    requests = [purse.wall.check, tip, view, tip] * 10
     with started(purse) as parts:
         served(purse, parts, *requests)  # a new worker first stores the channels' history
         purse.cluster.run(ms=120_000)  # members store records for a minute after an earlier test's payment

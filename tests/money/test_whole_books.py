@@ -14,7 +14,7 @@ from worlds.channel_members import HOST, OTHER
 from worlds.deleted_history import delete_history
 from worlds.kept_books import KeptBooks
 from worlds.two_clients import Shop, exported, of_kind
-from worlds.unstored import MSAT, ROUTE, sell
+from worlds.unstored import MSAT, ROUTE, pay, sell, sign
 
 from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import news_line
@@ -112,6 +112,18 @@ def test_only_its_author_is_sent_the_note_of_an_invoice(purse):
         cluster.be_paid(cluster.invoice(4_000_000, note="severance"))
         assert told() == ("severance", [True, True])
     assert told() == ("", [False, False])
+
+
+@pytest.mark.parametrize("has_metadata", [True, False])
+def test_a_tips_comment_reaches_the_owners_books_as_text(purse, has_metadata):
+    comment = '=1+1 "<b>", \x1b[2J' + "\N{GRINNING FACE}" * 80
+    with purse.cluster.as_web():
+        [tip] = sign(purse.cluster, route="address:tips", comment=comment)
+        assert isinstance(pay(purse.cluster, tip, metadata=None if has_metadata else b""), bytes)
+    [row] = of_kind(exported(purse), "received")
+    assert row["note"] == "address:tips " + comment.replace("\x1b", "\\x1b")
+    printed = purse.printed("history", *CHANNELS)
+    assert "=1+1" in printed and "\x1b" not in printed
 
 
 def test_a_hosts_note_stays_text(purse):

@@ -2,9 +2,12 @@
 
 import asyncio
 import os
+import re
 import time
 from contextlib import closing, contextmanager
 from hashlib import sha256
+from html import unescape
+from http.cookies import SimpleCookie
 from types import SimpleNamespace
 
 from worlds.http_api import ApiClient
@@ -24,6 +27,7 @@ public:
   paywall:
     - {path: /paid, price: 100sat, pass: 1h}
 """
+ACCEPT = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
 DEARER = "    - {path: /paid/desk, price: 900sat}\n"
 
 AMBIGUOUS = (
@@ -77,6 +81,39 @@ class Paywall(ApiClient):
     def buy(self, uri="/paid/a"):
         offer = self.check(uri)
         return f"L402 {offer['macaroon']}:{offer['invoice']}"
+
+
+class Reader:
+    """A browser that sends every cookie to every path."""
+
+    def __init__(self, wall):
+        self.wall, self.cookies = wall, {}
+
+    def get(self, path, **headers):
+        cookie = "; ".join(f"{name}={morsel.value}" for name, morsel in self.cookies.items())
+        answer = self.wall.request("GET", path, **{"accept": ACCEPT, "cookie": cookie, **headers})
+        for header in answer.headers.get_all("set-cookie", ()):
+            self.cookies |= SimpleCookie(header)
+        self.cookies = {name: morsel for name, morsel in self.cookies.items() if int(morsel["max-age"]) > 0}
+        return answer
+
+    def open(self, uri="/paid/a", **headers):
+        return self.get("/l402", **{"x-forwarded-uri": uri, **headers})
+
+    def poll(self, page, uri="/paid/a"):
+        return self.open(uri, **polling(page)).status
+
+
+def polling(page):
+    return {"accept": "*/*", "x-assent-invoice": attribute(page, "data-hash")}
+
+
+def attribute(page, name):
+    return unescape(re.search(f' {name}="(.*?)"', page.body.decode())[1])
+
+
+def link_on(page):
+    return re.search('href="lightning:(.*?)"', page.body.decode())[1]
 
 
 @contextmanager

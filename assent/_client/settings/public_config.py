@@ -17,10 +17,13 @@ from cluster.io.state_store.config import is_loopback, text_at, wrong_at
 from cluster.protocol.inputs.amounts import amount_sats
 from policy.profile.tree import Fields, Node, ProfileError, need_flag, need_text
 
-__all__ = ["OwnAddress", "Price", "PublicConfig", "parse_public"]
+__all__ = ["TINY_SATS", "OwnAddress", "Price", "PublicConfig", "parse_public"]
 
 _KEYS = ("url", "listen", "wallet", "invoices_per_second", "allow_tiny_payments", "paywall", "addresses")
-_TINY_SATS, _MOST_SATS, _DAY_S = 21, 100_000_000, 86_400
+_MOST_SATS, _DAY_S = 100_000_000, 86_400
+
+TINY_SATS = 21
+"""With payments of this size, using up a usual book brings its owner more than a renewal costs."""
 
 _URL = r"(?:https://[a-z0-9][a-z0-9.-]*|http://(?:127\.0\.0\.1|localhost|[a-z2-7]+\.onion))(?::\d{1,5})?/?"
 # An index file is also served under the path of its folder, which could have a lower price.
@@ -88,7 +91,7 @@ def parse_public(node: Node) -> PublicConfig:
     host, port = ("127.0.0.1", 8734) if (listen := fields.get("listen")) is None else address_of(listen)
     if not is_loopback(host):
         raise wrong_at(fields, "listen", "is not a loopback address; use 127.0.0.1, behind a reverse proxy")
-    least = 1 if need_flag(fields.get("allow_tiny_payments")) else _TINY_SATS
+    least = 1 if need_flag(fields.get("allow_tiny_payments")) else TINY_SATS
     hint = "write a list of entries with"
     prices = entries_of(fields.get("paywall"), lambda item: _price(item, least), f"{hint} `path` and `price`")
     addresses = entries_of(fields.get("addresses"), lambda item: _address(item, least), f"{hint} `name`")
@@ -111,7 +114,7 @@ def _address(node: Node, least_sats: int) -> OwnAddress:
     fields = Fields(node, ("name", "min", "max", "description"))
     hint = "write the part before the @, like tips, of up to 64 lower-case letters, digits and ._-"
     name = _matching(fields, "name", r"[a-z0-9_][a-z0-9._-]{0,63}", hint)
-    least, most = _sats(fields, "min", _TINY_SATS, least_sats), _sats(fields, "max", 1_000_000, least_sats)
+    least, most = _sats(fields, "min", TINY_SATS, least_sats), _sats(fields, "max", 1_000_000, least_sats)
     if least > most:
         raise ProfileError(
             node.line, node.path, f"`min` is {least:,} sat and `max` only {most:,} sat; raise `max`"

@@ -6,11 +6,13 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.many_peers import Many
 
+from assent._client.settings.public_config import TINY_SATS
 from cluster.features.channels.host import probes, receiving
 from cluster.features.channels.host.probes import MAX_PASSES, PACE_MS
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import PayInvoices
 from cluster.features.channels.protocol.signing_orders import SignClose
+from lightning.book import DEFAULT_BITS
 from lightning.log.closing_duty import locks_left
 from policy.judging.channel_tags import FROZEN
 
@@ -137,6 +139,24 @@ def probed_for_ever(world, *, heeds_shutdown=True):
 
     peer._on_UpdateFailMalformedHtlc = probe_again
     return world
+
+
+@pytest.mark.parametrize("parts", [1, 21])
+def test_using_up_a_book_with_the_smallest_tips_costs_more_than_a_renewal(parts):
+    """The stranger splits each tip, signs each part by itself, and probes all the while."""
+    world, tips = probed_for_ever(Cluster().accept()), 3
+    before, began_ms = locks_left(world.channel), world.now.monotonic_ms
+    for _ in range(tips):
+        invoice = world.invoice(1000 * TINY_SATS).invoice
+        for _ in range(parts):
+            [last] = world.peer.pay(invoice, world.blocks.tip + 147, 1000 * TINY_SATS // parts)
+            world.run(ms=200)
+        assert world.run(lambda last=last: isinstance(world.peer.results.get(last), bytes), ms=2 * PACE_MS)
+    world.run(ms=SOON_MS)
+    free = 1 + (world.now.monotonic_ms - began_ms) // PACE_MS
+    locks_for_each = (before - locks_left(world.channel) - free) / tips
+    renewal_sats = 350 * 200  # a close and a funding, at 200 sat/vB
+    assert TINY_SATS * 2**DEFAULT_BITS / locks_for_each > renewal_sats
 
 
 def test_endless_probes_do_not_hold_up_a_close():
