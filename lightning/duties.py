@@ -18,6 +18,7 @@ from lightning.forward_duties import for_forwards
 from lightning.group import Group
 from lightning.htlc_duties import HtlcOutputs, Knowledge, second_level_due
 from lightning.keys import Role
+from lightning.log.capacity import is_small
 from lightning.log.state import Channel, Stage
 from lightning.log.steps import FactKind
 from lightning.sightings import Sight, Trace
@@ -124,6 +125,24 @@ class Standing:
             min(returned_sats, self._terms.sats),
             is_wrong_coin,
         )
+
+    def is_past_coins(self) -> bool:
+        """Return True if the close is 6 blocks deep, and no HTLC of the channel can take wallet coins any more.
+
+        Only those on our commitment do, for their second level. A small one may stay unspent for ever.
+        """
+        closing, reading, sight = self._closing, self._reading, self._sight
+        if closing is None or reading is None or not reading.is_known:
+            return False
+        if sight.depth(closing.height) < SETTLED_DEPTH:
+            return False
+        if reading.ending is not Ending.OURS:
+            return True
+        if self.htlcs is None:
+            return False
+        large = (vout for vout in self.htlcs.vouts if not is_small(1000 * closing.tx.outputs[vout].sats))
+        takers = map(self._trace.taker, large)
+        return all(taken and sight.depth(taken.height) >= SETTLED_DEPTH for taken in takers)
 
     def losses(self) -> dict[Outpoint, int]:
         """Return the amount of each output that was ours to claim by a deadline, and that the peer has taken."""

@@ -41,7 +41,7 @@ _CHANNEL_NOTICES = {
     "channel-host-changed",
     "channel-offer-declined",
     "channel-book-lost",
-    "channel-no-coins",
+    "channel-payment-failed",
 }
 
 _LINKS = {

@@ -26,9 +26,14 @@ class UnstoredIntake:
     def __init__(self, desk: OfferDesk, keys: ConnectionKeys, wallet: Wallet) -> None:
         self.wallet_id = wallet.wallet_id
         ask = partial(desk.ask, timeout_s=_ANSWER_S)
+        self._desk = desk
         self._sign = partial(sign_unstored, ask, keys, wallet)
         self._waiting: dict[asyncio.Future[Invoice], UnstoredWish] = {}
         self._task: asyncio.Task[None] | None = None
+
+    def room_msat(self) -> int | None:
+        """Return the largest payment that could lately be received, or None if unknown. This asks nobody."""
+        return self._desk.room_msat
 
     async def submit(self, wish: UnstoredWish) -> Invoice:
         """Return a new invoice. Raise ClusterError if too many wait, or the host gives none that could be paid."""

@@ -124,7 +124,7 @@ class ChannelWorker:
         self._history.step()
         if self._desk.take_silence():
             self._capacity.note_silence()
-        self._capacity.step(has_changed=has_changed)
+        self._capacity.step(has_changed=has_changed | self._desk.take_change())
         return self._payments.is_busy or self._desk.is_busy or was_asked
 
     @property
@@ -163,6 +163,7 @@ class ChannelWorker:
     def _check(self, status: Status | None) -> None:
         """Report the wallet's figures. A busy wallet gets a status every second, which is more often than needed."""
         wallet = self._line.wallet
+        self._desk.note_status(status)
         if status is not None and (status.receipts_end or self._line.former_hosts()):
             self._receipts().ask(status.receipts_end)
         if status is not None:

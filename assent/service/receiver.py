@@ -46,7 +46,7 @@ class ReceiverWorker:
         self._desk.step(self._line, lambda: theft_warning(self._wallet))
         if self._desk.take_silence():
             self._status.note_silence()
-        self._status.step(has_changed=self._receipts.step(arrived))
+        self._status.step(has_changed=self._receipts.step(arrived) | self._desk.take_change())
         return self._desk.is_busy or was_asked
 
     def rests_until(self) -> float:
@@ -54,6 +54,7 @@ class ReceiverWorker:
         return min(self._status.due_at, self._line.due_at)
 
     def _check(self, status: Status | None) -> None:
+        self._desk.note_status(status)
         if status is not None:
             self._receipts.ask(status.receipts_end)
         self._progress(ChannelsChecked(receiver_health(self._line.wallet, status, self._sales)))

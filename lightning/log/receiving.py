@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -147,9 +147,12 @@ def channels_at_stake(accepted: Iterable[Accepted]) -> set[bytes]:
     return {part.channel for each in accepted for part in each.parts if not capacity.is_small(part.msat)}
 
 
-def deadlines_of(accepted: Iterable[Accepted]) -> set[tuple[bytes, int]]:
-    """Return the channel and the expiry of each HTLC of these invoices that can force an exit."""
-    parts = (part for each in accepted for part in each.parts)
+def deadlines_of(accepted: Iterable[Accepted], past_coins: Container[bytes] = ()) -> set[tuple[bytes, int]]:
+    """Return the channel and the expiry of each HTLC of these invoices that can force an exit.
+
+    `past_coins` names the closed channels that need no wallet coins any more.
+    """
+    parts = (part for each in accepted for part in each.parts if part.channel not in past_coins)
     return {(part.channel, part.expiry) for part in parts if not capacity.is_small(part.msat)}
 
 

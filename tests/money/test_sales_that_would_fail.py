@@ -142,7 +142,7 @@ def test_status_and_the_service_judge_the_settings_before_any_buyer_has_come(pur
 
 def test_an_absent_peer_stops_sales_at_once_and_alerts_only_if_that_lasts(purse):
     configure(purse, "addresses: [{name: tips}]")
-    assert about_sales(on_web(purse).findings) == [(LOW, "info")]
+    assert about_sales(on_web(purse).findings) == []
     gone(purse.cluster)
     figures = on_web(purse)
     assert (about_sales(figures.recent), about_sales(figures.findings)) == ([(STOPPED, "warning")], [])
@@ -172,7 +172,7 @@ def test_the_owner_and_the_host_learn_of_a_price_that_only_the_web_server_knows(
 
 def test_a_stranger_who_offers_a_large_tip_raises_no_alert(purse):
     sign(purse.cluster, msat=10**12, route="address:tips")
-    assert about_sales(health(purse.cluster).findings) == [(LOW, "info")]
+    assert about_sales(health(purse.cluster).findings) == []
 
 
 @pytest.mark.parametrize("msat", [1_000, 150_000, 10**12])
@@ -183,7 +183,7 @@ def test_a_strangers_tip_that_the_peer_would_not_forward_raises_no_alert(purse, 
     assert isinstance(sign(cluster, msat=msat, route="address:tips")[0], Refused)
     [hosted] = host_status(cluster).channels
     for figures in (health(cluster), only_from_host(hosted)):
-        assert about_sales(figures.findings) == ([(LOW, "info")] if msat > most_msat(cluster) else [])
+        assert about_sales(figures.findings) == []
     gone(cluster)
     assert about_sales(health(cluster).recent) == [(STOPPED, "warning")]
 

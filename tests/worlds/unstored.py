@@ -3,6 +3,8 @@
 from types import SimpleNamespace
 from unittest.mock import patch
 
+from worlds.forwarding import send_terms
+
 from assent._client.channels.invoices.unstored import UnstoredWish, sign_unstored
 from lightning.onion.codes import Code
 
@@ -14,6 +16,12 @@ def sign(cluster, count=1, msat=MSAT, route=ROUTE, ask=None, **terms):
     """Return each invoice, or its error."""
     if (context := cluster.hosted().parts.context).own_key is None:
         context.own_key = cluster.node_key  # only `Hosts` gives it, as a process does
+    if (
+        cluster.connection
+        and cluster.channel_id
+        and not any(map(cluster.hosted().money.hints.forwarding, cluster.hosted().parts.channels))
+    ):
+        send_terms(cluster)  # as lnd does once the channel is ready
     keys = SimpleNamespace(identity=lambda: cluster.seats["client"].identity)
     with patch("time.time", lambda: cluster.now_s):
         return sign_unstored(

@@ -32,7 +32,7 @@ from cluster.features.channels.admin.figures import (
 from cluster.features.channels.admin.findings import UNKNOWN, with_findings
 from cluster.features.channels.admin.sales import with_sales
 from cluster.features.channels.admin.stuck import with_abilities
-from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
+from cluster.features.channels.protocol.abilities import abilities_of, from_strangers
 from cluster.features.channels.protocol.addresses import newer_addresses, standing
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.receivable import Receivable, Sale
@@ -134,7 +134,8 @@ def health_of(
         has_view=bool(status.tip) if len(status.awake) > group.f else None,
     )
     health = with_abilities(_with_findings(health, group, status, coins_sats), status)
-    receivable = receivable_of(abilities_of(status, group.w).values())
+    week_msat = 0 if status.receivable is None else status.receivable.week_msat
+    receivable = replace(from_strangers(abilities_of(status, group.w).values()), week_msat=week_msat)
     return with_sales(health, receivable, _all_sales(sales, status.sales))
 
 
@@ -144,7 +145,9 @@ def receiver_health(wallet: Wallet, status: Status | None, sales: Sequence[Sale]
     if "`assent channel " in receivable.do:
         receivable = replace(receivable, do=f"on an owner's client, {receivable.do}")
     return with_sales(
-        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None), receivable, sales
+        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None, is_receiver=True),
+        receivable,
+        sales,
     )
 
 

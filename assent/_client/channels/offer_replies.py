@@ -16,6 +16,7 @@ from cluster.features.channels.protocol.payments import (
     News,
     SignInvoices,
 )
+from cluster.features.channels.protocol.requests import Status
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["OfferDesk", "fetch_reply"]
@@ -41,7 +42,9 @@ class OfferDesk:
         self._datadir, self._wishes = datadir, set[_Wish]()
         self._calls: dict[_Wish, HostCall] = {}
         self._addressee: object = None
-        self._was_ignored = False
+        self._was_ignored = self._has_changed = False
+        self.room_msat: int | None = None
+        """The largest payment that the host last said it can receive from a stranger, or None before that."""
 
     @property
     def is_busy(self) -> bool:
@@ -72,6 +75,16 @@ class OfferDesk:
         was_ignored, self._was_ignored = self._was_ignored, False
         return was_ignored
 
+    def take_change(self) -> bool:
+        """Return True once after the host has refused public invoices, or has signed some although it had no room."""
+        has_changed, self._has_changed = self._has_changed, False
+        return has_changed
+
+    def note_status(self, status: Status | None) -> None:
+        """Keep what the host's status says about the room."""
+        if status is not None and status.receivable is not None:
+            self.room_msat = status.receivable.most_msat
+
     def step(self, line: NewsLine, theft: Callable[[], str] = str) -> None:
         """Send the new requests, and hand out the answers, without waiting. `theft` says why nobody should pay us."""
         before, self._addressee = self._addressee, (line, line.host)
@@ -85,6 +98,9 @@ class OfferDesk:
                     continue
                 if isinstance(wish.asks, SignInvoices) and (warning := theft()):
                     raise Refused(warning, code="wallet-unsafe")
+                if isinstance(wish.asks, SignInvoices):
+                    is_refused = news.refused is not None or any(item.refused for item in news.invoices)
+                    self._has_changed |= is_refused or self.room_msat == 0
                 wish.results.put(news)
             except ClusterError as error:
                 wish.results.put(error)

@@ -57,7 +57,7 @@ def _wallet_warnings(
         )
     for key, ability in by_id.items():
         for each in (each for each in ability.hindrances if each.code not in skipped):
-            if each.code in (Limit.FROZEN, Limit.DISK_LOW, Limit.TOO_FEW_COINS):
+            if each.code in (Limit.FROZEN, Limit.DISK_LOW, Limit.TOO_FEW_COINS, Limit.NO_VIEW):
                 skipped.add(each.code)
                 yield ChannelWarning(ChannelWarningCode(each.code), each.line)
             else:

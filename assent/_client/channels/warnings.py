@@ -27,7 +27,7 @@ def too_little_capacity(receivable_msat: int) -> ChannelWarning:
     return ChannelWarning(
         ChannelWarningCode.TOO_LITTLE_CAPACITY,
         f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail; if they are full, "
-        "move funds out with `assent channel loop-out`",
+        "see `assent pages get-inbound-liquidity`",
     )
 
 

@@ -1,7 +1,7 @@
 """Decide whether a device's processes can do their work. An owner's choice, such as a freeze, is never a fault.
 
 A process is judged by its own state, not by its peers', so that a supervisor restarts or waits for the right one.
-Only a standby also judges its writer, since nobody else may notice that payouts have stopped.
+Only a standby also judges its writer, since nobody else may notice that payouts have stopped, and a receiver its sales.
 """
 
 from __future__ import annotations
@@ -51,6 +51,7 @@ class ReasonCode(StrEnum):
     STANDBY = "standby"
     STANDBY_OUTDATED = "standby-outdated"
     WRITER_SILENT = "writer-silent"
+    SALES_STOPPED = "channel-sales-stopped"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -87,6 +88,7 @@ REASON_TEXTS = {
     ReasonCode.WRITER_SILENT: (
         "the client's writer has stopped, and so have payouts; start it, or run `assent client take-over` here"
     ),
+    ReasonCode.SALES_STOPPED: "a price or an address of this receiver cannot be paid; `assent doctor` says why",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -233,6 +235,9 @@ def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode
         yield ReasonCode.PROGRAMS_HELD
     if service.has_coordinator is False:
         yield ReasonCode.COORDINATOR_UNREACHABLE
+    for channels in (each for each in service.channels if each.is_receiver):
+        if any(it.code == ReasonCode.SALES_STOPPED for it in (*channels.findings, *channels.recent)):
+            yield ReasonCode.SALES_STOPPED
     for wallet in service.wallets.values():
         if wallet.is_failing:
             yield ReasonCode.WALLET_FAILING

@@ -76,6 +76,7 @@ class ChannelWarningCode(StrEnum):
     FROZEN = "frozen"
     DISK_LOW = "disk-low"
     HIGH_FEE = "high-fee"
+    NO_VIEW = "no-view"
 
 
 class ChannelWarning(Struct, frozen=True):

@@ -11,7 +11,7 @@ from assent._client.channels.host_link import refusal_error
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
-from assent._client.channels.receivable import check_receivable, has_recent_warnings, warnings_for
+from assent._client.channels.receivable import has_recent_warnings, shortfall_error, warnings_for
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.driving.waiting import has_service
 from assent._client.session import ClientSession
@@ -19,6 +19,7 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Misbehaviour, Refused, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
+from cluster.features.channels.protocol.receivable import Shortfall
 from cluster.protocol.records.payments import InvoiceRecord
 from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
@@ -42,8 +43,6 @@ def issue(
             batch = wishes[start : start + MAX_BATCH]
             with wallet.ledger.locked():
                 new = {place: wish for place, wish in enumerate(batch) if _keyed(wallet, wish) is None}
-            if strict := [wish for wish in new.values() if wish.must_be_payable]:
-                _check_payable(wallet, line(), strict)
             signed = _signed(line(), list(new.values()), wallet) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
         if line.cache_info().currsize and _needs_figures(wallet, line(), wishes):
@@ -51,21 +50,9 @@ def issue(
     return issued
 
 
-def _check_payable(wallet: SyncedWallet, line: NewsLine, wishes: Sequence[InvoiceWish]) -> None:
-    """Raise Refused before anything is stored, unless the channels can receive each amount."""
-    if _needs_figures(wallet, line, wishes):
-        refresh_books(wallet, line)
-    for wish in wishes:
-        check_receivable(wallet, wish.amount_msat)
-
-
 def _needs_figures(wallet: SyncedWallet, line: NewsLine, wishes: Sequence[InvoiceWish]) -> bool:
     """Return True if the known figures are old, or would warn: only the newest may say that an invoice will fail."""
-    if (
-        not has_service(wallet)
-        or not has_recent_warnings(wallet)
-        or (line.latest and line.latest.lacks_members)
-    ):
+    if not has_service(wallet) or not has_recent_warnings(wallet) or (line.latest and line.latest.may_fail):
         return True
     amounts_msat = [wish.amount_msat for wish in wishes]
     return any(warnings_for(wallet, msat) for msat in {min(amounts_msat), max(amounts_msat)})
@@ -119,9 +106,13 @@ def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet)
         )
         for wish in wishes
     ]
-    news = line.ask(AddInvoices(tuple(asked)))
+    strict = (new.lock.payment_hash for new, wish in zip(asked, wishes, strict=True) if wish.must_be_payable)
+    news = line.ask(AddInvoices(tuple(asked), tuple(strict)))
     if news.refused is not None:
         raise refusal_error(news.refused, _LEAD)
+    for refused in (item.refused for item in news.invoices if item.refused):
+        if refused.tag in Shortfall:
+            raise shortfall_error(Shortfall(refused.tag))
     said = {item.payment_hash: item for each in (*line.take(), news) for item in each.invoices}
     network = line.wallet.charter.network
     return [

@@ -175,7 +175,10 @@ def low_disks(names: str, *, has_coins: bool) -> ChannelFinding:
 
 def _view(health: ChannelHealth) -> Iterator[ChannelFinding]:
     if health.has_view is False:
-        text = "no fresh view of the chain, so a close or a deadline may go unnoticed"
+        text = (
+            "no fresh view of the chain, so a close or a deadline may go unnoticed, and sales and all other "
+            f"receipts stop unless {health.threshold} members have one"
+        )
         do = "run `assent chain test` on the member, or `assent status` if it watches by oracles"
         yield ChannelFinding("channel-no-view", CRITICAL, text, do)
     for warning in health.warnings:

@@ -12,9 +12,7 @@ from cluster.features.channels.admin.findings import CRITICAL
 from cluster.features.channels.admin.sales import with_sales
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host.demand import judged_sales
 from cluster.features.channels.host.forward_screening import forward_list
-from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 
 __all__ = ["hosted_health"]
@@ -41,8 +39,8 @@ def hosted_health(coordinator: Coordinator) -> Iterator[ChannelHealth]:
                 acceptance=wallet.inviter.account(),
                 forward_list=forward_list(parts),
             )
-            receivable = receivable_of(abilities_of(status, parts.group.w).values())
-            sales = judged_sales(wallet.money.sales(), receivable)
-            yield with_sales(with_abilities(health, status), receivable, sales)
+            status = wallet.with_sales(status)
+            assert status.receivable is not None
+            yield with_sales(with_abilities(health, status), status.receivable, status.sales)
         elif held:
             yield health

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 from cluster.errors import one_line
-from cluster.features.channels.admin.findings import INFO, SEVERITIES, WARNING
+from cluster.features.channels.admin.findings import SEVERITIES, WARNING
 from cluster.features.channels.protocol.receivable import Receivable, Sale, Shortfall, shortfall
 from policy.profile.wording import sats
 
@@ -18,6 +18,9 @@ _STOPPED, _LOW = "channel-sales-stopped", "channel-sales-low"
 
 FEW_SALES = 20
 """If the channels can take fewer sales of one route, the owner is warned."""
+
+LOW_SHARE = 5
+"""So she is if less than a fifth of their size is left, or less than a week of sales."""
 
 _MOST_NAMED = 3
 
@@ -34,6 +37,10 @@ def with_sales(health: ChannelHealth, receivable: Receivable, sales: Sequence[Sa
 
 
 def _stopped(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | None:
+    if receivable.lacks_view and not sales:
+        return ChannelFinding(
+            _STOPPED, WARNING, f"nobody can pay this wallet: {receivable.why}", receivable.do
+        )
     lacking = {
         sale: shortfall(_smallest_msat(receivable, sale), receivable.most_msat, receivable.ranges_msat)
         for sale in sales
@@ -51,19 +58,21 @@ def _stopped(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | 
 
 
 def _low(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | None:
+    room_msat = receivable.inbound_msat
+    left = f"the channels can take only {_sats(room_msat)} more"
+    if not sales:
+        return None
     if unrouted := [sale for sale in sales if sale.least_msat > receivable.routed_msat]:
         text = f"perhaps only the channels' peers can pay {_names(unrouted)}"
-        severity = WARNING
-    elif few := [sale for sale in sales if FEW_SALES * sale.least_msat > receivable.inbound_msat]:
-        text = f"the channels can take only {_sats(receivable.inbound_msat)} more, "
-        text += f"which is fewer than {FEW_SALES} payments to {_names(few)}"
-        severity = WARNING
-    elif capped := [sale for sale in sales if sale.most_msat > receivable.most_msat]:
-        text = f"payers of {_names(capped)} are refused above {_sats(receivable.most_msat)}"
-        severity = INFO
+    elif few := [sale for sale in sales if FEW_SALES * sale.least_msat > room_msat]:
+        text = f"{left}, which is fewer than {FEW_SALES} payments to {_names(few)}"
+    elif room_msat < receivable.week_msat:
+        text = f"{left}, and a week of sales brings about {_sats(receivable.week_msat)}"
+    elif LOW_SHARE * room_msat < receivable.capacity_msat:
+        text = f"{left}, which is less than a fifth of their size"
     else:
         return None
-    return ChannelFinding(_LOW, severity, f"{text}: {receivable.why}", receivable.do)
+    return ChannelFinding(_LOW, WARNING, f"{text}: {receivable.why}", receivable.do)
 
 
 def _smallest_msat(receivable: Receivable, sale: Sale) -> int:

@@ -19,7 +19,7 @@ from cluster.features.channels.admin.findings import (
 )
 from cluster.features.channels.admin.forwarding import forwarding_findings
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
-from cluster.features.channels.protocol.ability import Ability, Limit
+from cluster.features.channels.protocol.ability import COINS_BOUND, Ability, Limit
 from cluster.features.channels.protocol.lost_books import BOOK_LOST, lost_book
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
 from cluster.protocol.requests.channel_results import ChannelCondition
@@ -70,16 +70,22 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
 
 
 def _of_coins(abilities: Collection[Ability], missing_sats: int) -> Iterator[ChannelFinding]:
-    """Yield a reminder if the coins limit receiving. A wallet that only pays needs no more."""
+    """Yield a finding if the coins limit receiving. It is mostly a reminder, since a wallet may only pay."""
     receivable_msat, inbound_msat = total_receivable_msat(abilities), sum(it.inbound_msat for it in abilities)
-    if receivable_msat < inbound_msat:
-        text = (
-            f"the channels can receive only {sats(receivable_msat // 1000)} of {sats(inbound_msat // 1000)}, "
-            "for lack of on-chain coins for a forced close"
+    if receivable_msat >= inbound_msat:
+        return
+    text = f"the channels can receive only {sats(receivable_msat // 1000)} of {sats(inbound_msat // 1000)}"
+    if any(each.stop and each.stop.hindrance == COINS_BOUND for each in abilities):
+        yield ChannelFinding(
+            "channel-exit-coins", WARNING, f"{text}, since {COINS_BOUND.why}", COINS_BOUND.do
         )
+    else:
         coin = f"{sats(missing_sats)} more in one payment" if missing_sats else "another coin"
         yield ChannelFinding(
-            "channel-exit-coins", INFO, text, f"send the channel wallet {coin}, and let it confirm"
+            "channel-exit-coins",
+            INFO,
+            f"{text}, for lack of on-chain coins for a forced close",
+            f"send the channel wallet {coin}, and let it confirm",
         )
 
 

@@ -8,18 +8,16 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.channel_dates import Dates
-from cluster.features.channels.host.demand import judged_sales
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.means import Means
 from cluster.features.channels.host.opening import overdue_funding
-from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of, uncovered_channels
+from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of
 from cluster.features.channels.host.timeline import Timeline
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
 from cluster.features.channels.protocol.ability import Ability, ability_of, condition_of
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.receivable import Sales
 from cluster.features.channels.protocol.requests import HostedChannel, Status
 from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.log.book_life import Paces
@@ -99,25 +97,22 @@ class Accounts:
 
     def status(self) -> Status:
         """Return the status with the facts of each certified channel. This stores nothing."""
-        status, uncovered = status_of(self._wallet, self._channels), uncovered_channels(self._wallet)
+        means = Means(self._wallet, self._wallet.records.state)
+        status, uncovered = status_of(self._wallet, self._channels, means), means.uncovered()
         payable = sum(not is_small(receivable_msat(each)) for each in status.state.channels)
         few_exits = self._wallet.members.lacking_exits(payable)
         listed = (
-            replace(each, facts=self._facts(each, each.channel in uncovered, few_exits))
+            replace(each, facts=self._facts(each, means, each.channel in uncovered, few_exits))
             for each in status.channels
         )
         return replace(status, channels=tuple(listed))
 
-    def with_receivable(self, status: Status, sales: Sales) -> Status:
-        """Add to a status what its channels can receive, and what public routes ask for."""
-        receivable = receivable_of(abilities_of(status, self._wallet.group.w).values())
-        return replace(status, receivable=receivable, sales=judged_sales(sales, receivable))
-
     def _abilities(self) -> dict[bytes, Ability]:
-        wallet, uncovered, known = self._wallet, set(uncovered_channels(self._wallet)), {}
+        wallet, known = self._wallet, {}
         kept, self._ready, is_followed = self._ready, {}, False
-        tip, no_room = wallet.members.tip(), wallet.members.lacking_room()
-        shared = tip, wallet.members.frozen(), wallet.members.silence() is None, no_room and shown(no_room)
+        tip, means = wallet.members.tip(), Means(wallet, wallet.records.state)
+        uncovered = means.uncovered()
+        shared = tip, wallet.members.frozen(), means.of_members, means.bound
         for channel in wallet.records.state.channels:
             key, forwarding = channel.id, self._hints.forwarding(channel.id)
             if (workers := self._channels.get(key)) is None:
@@ -131,25 +126,23 @@ class Accounts:
                 self._ready[key] = kept[key]
                 known[key] = kept[key][1]
                 continue
-            facts = self._facts(live_channel(workers, uncovered), key in uncovered)
+            facts = self._facts(live_channel(workers, uncovered), means, key in uncovered)
             known[key] = ability_of(channel, facts or present, tip)
             if facts is not None and known[key].condition is ChannelCondition.READY:
                 self._ready[key] = inputs, known[key]
         return known
 
     def _facts(
-        self, listed: HostedChannel, lacks_coins: bool, few_exits: Refusal | None = None
+        self, listed: HostedChannel, means: Means, lacks_coins: bool, few_exits: Refusal | None = None
     ) -> ChannelFacts | None:
         workers = self._channels.get(listed.channel)
         if workers is None or workers.hosted.logged is None or not self._wallet.log.leads:
             return None
         stuck_s, stuck_blocks = self._timeline.waited(listed.channel)
-        silence, no_room = self._wallet.members.silence(), self._wallet.members.lacking_room()
         facts = replace(
-            _present(workers),
+            means.added_to(_present(workers), lacks_coins=lacks_coins),
             is_frozen=bool(self._wallet.members.frozen()),
             cause=_cause(workers, listed),
-            lacks_coins=lacks_coins,
             forwarding=self._hints.forwarding(listed.channel),
             scid=self._hints.scid(listed.channel),
             uses_hint=self._hints.is_given(listed.channel),
@@ -158,8 +151,6 @@ class Accounts:
             stuck_s=stuck_s,
             stuck_blocks=stuck_blocks,
             reorganised=self._reorganised(workers.hosted),
-            silence=None if silence is None else shown(silence),
-            no_room=None if no_room is None else shown(no_room),
             few_exits=None if few_exits is None else shown(few_exits),
             is_peer_untried=not self._wallet.log.is_working and listed.channel not in self._away,
         )

@@ -35,10 +35,8 @@ class Demand:
 
 def judged_sales(asked: Sales, receivable: Receivable) -> Sales:
     """Return the routes with the amounts by which findings judge them: a price, or for an address a small tip."""
-    forwarded_msat = min((least for least, _ in receivable.ranges_msat), default=0)
+    tip_msat = max(_SMALL_TIP_MSAT, min((least for least, _ in receivable.ranges_msat), default=0))
     return tuple(
-        Sale(sale.route, _SMALL_TIP_MSAT, max(sale.most_msat, _SMALL_TIP_MSAT, forwarded_msat))
-        if sale.route.startswith(ADDRESS_ROUTE)
-        else sale
+        Sale(sale.route, _SMALL_TIP_MSAT, tip_msat) if sale.route.startswith(ADDRESS_ROUTE) else sale
         for sale in asked
     )

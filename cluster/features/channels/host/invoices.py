@@ -11,16 +11,21 @@ from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.receipts import Receipts
+from cluster.features.channels.host.takings import Takings
 from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.protocol.abilities import from_strangers
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import (
     BEING_PAID,
     MAX_BATCH,
+    AddInvoices,
     InvoiceNews,
     NewInvoice,
+    News,
     OldInvoice,
     PayTrouble,
 )
+from cluster.features.channels.protocol.receivable import Receivable, Shortfall, shortfall
 from frost.locks import LOCK_SIZE
 from lightning import invoices
 from lightning.log import capacity, queries
@@ -81,6 +86,7 @@ class Invoices:
         self._shelf = wallet.shelves.add_packed(INVOICES, Issued)
         self.stored_together = self._shelf.together
         self.receipts = Receipts(wallet.shelves)
+        self.takings = Takings(wallet)
         self._settling = wallet.shelves.add("settling", bytes)
         self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
@@ -105,18 +111,23 @@ class Invoices:
         """Leave out the text of another client's invoice, which holds that client's note."""
         return issued.news() if self.is_made_by(issued, client) else replace(issued.news(), invoice="")
 
-    def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
+    def add(self, asked: AddInvoices, client: bytes) -> News:
         """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
-        named = self._hints.choose(self._hints.abilities(), max((new.lock.msat for new in asked), default=0))
+        abilities, amounts_msat = self._hints.abilities(), [new.lock.msat for new in asked.invoices]
+        named = self._hints.choose(abilities, max(amounts_msat, default=0))
+        receivable, strict = from_strangers(abilities.values()), set(asked.must_be_payable)
         paths, news = self._hints.paths(named), []
         with self.stored_together():
-            for new in asked:
+            for new in asked.invoices:
                 try:
+                    if new.lock.payment_hash in strict and self.find(new.lock.payment_hash) is None:
+                        check_payable(receivable, new.lock.msat)
                     news.append(self._add(new, client, paths).news())
                     self._hints.note_invoice(named, new, client)
                 except Refusal as refusal:
                     news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
-        return news
+        may_fail = any(shortfall(msat, receivable.most_msat, receivable.ranges_msat) for msat in amounts_msat)
+        return replace(blank_news(self._wallet), invoices=tuple(news), may_fail=may_fail)
 
     def restore(self, old: Sequence[OldInvoice], client: bytes) -> list[InvoiceNews]:
         """Store invoices that our node key has signed and that the records lack, and return the news of each."""
@@ -227,6 +238,7 @@ class Invoices:
             self._shelf.put(paid, accepted.invoice.payment_hash, is_open=False)
             if paid.metadata:
                 self.receipts.add(paid.client, accepted.invoice.payment_hash)
+                self.takings.add(msat)
             elif paid.client:
                 self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
             if paid.client:
@@ -246,7 +258,7 @@ class Invoices:
             if known.asked != new:
                 raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash", "make a new one")
             return known
-        check_receivable(wallet, lock.msat)
+        _check_prepared(wallet, lock.msat)
         self._use_allowance(client)
         secret = wallet.context.turn.random()
         issued = Issued(new, client, secret, signed_text(wallet, new, secret, paths))
@@ -254,8 +266,18 @@ class Invoices:
         return issued
 
 
-def check_receivable(wallet: WalletParts, msat: int) -> None:
-    """Raise Refusal if the wallet lacks a channel, or the coins, for being paid this amount."""
+def check_payable(receivable: Receivable, msat: int) -> None:
+    """Raise Refusal if paying an invoice for this amount would fail now."""
+    lacking = shortfall(msat, receivable.most_msat, receivable.ranges_msat)
+    if lacking is Shortfall.TOO_SMALL:
+        raise Refusal(lacking, f"the peer forwards no payment as small as {msat:,} msat")
+    if lacking is not None:
+        reason = f"the channels can receive {receivable.most_msat:,} msat, and not {msat:,}"
+        raise Refusal(lacking, f"{reason}: {receivable.why}", f"{receivable.do}")
+
+
+def _check_prepared(wallet: WalletParts, msat: int) -> None:
+    """Raise Refusal if not even a later payment could succeed, until the owner brings a channel or coins."""
     if not any(map(queries.is_usable, wallet.records.state.channels)):
         raise Refusal(
             Trouble.NO_CHANNEL, "the wallet has no open channel that could receive", "open one first"

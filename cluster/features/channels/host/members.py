@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from statistics import median_low
 
-from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.context import SETTLE_MS, Context
 from cluster.features.channels.host.signer_order import SignerOrder
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.reports import MAX_DEALERS, Report, Wishes
@@ -51,6 +51,8 @@ class Members:
         self._reachable: tuple[Turn | None, list[int]] = None, []
         self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
         """The shared view by channel and reporting members, until one of them reports other views."""
+        self._blind_at_ms: int | None = None
+        """Since when enough members are awake, but too few of them see the chain."""
 
     @property
     def round_trip_ms(self) -> int:
@@ -67,6 +69,10 @@ class Members:
             self._verdicts[member] = {
                 fact: verdict for fact, verdict in report.facts if self.is_verdict(member, fact, verdict)
             }
+        if len(self.awake()) < self._group.w or self._can_see():
+            self._blind_at_ms = None
+        elif self._blind_at_ms is None:
+            self._blind_at_ms = self._context.now_ms
 
     def is_verdict(self, member: int, fact: Fact | Forward, verdict: Verdict) -> bool:
         """Return True if `verdict` is this member's valid statement of a fact, or its approval of a forward."""
@@ -140,6 +146,29 @@ class Members:
         return Refusal(
             Trouble.DISK_LOW, f"{reason}", f"free space on {names}, where `assent doctor` says how much"
         )
+
+    def lacking_view(self) -> Refusal | None:
+        """Return why no payment may be accepted, if too few members see the chain and the coins to open a preimage."""
+        if self._can_see():
+            return None
+        seeing, group = self._seeing(), self._group
+        blind = [member for member in range(group.n) if member not in seeing] or range(group.n)
+        return Refusal(
+            Trouble.NO_VIEW,
+            f"being paid needs {group.t} members with the same fresh view of the chain",
+            f"run `assent chain test` on {', '.join(map(self.name, blind))}",
+        )
+
+    def is_view_awaited(self) -> bool:
+        """Return True unless `lacking_view` has lasted longer than a member's start."""
+        return self._blind_at_ms is None or self._context.now_ms - self._blind_at_ms < SETTLE_MS
+
+    def _can_see(self) -> bool:
+        return len(self._seeing()) >= self._group.t and self.tip() > 0
+
+    def _seeing(self) -> list[int]:
+        reports = self.reports().items()
+        return [i for i, it in reports if it.tip and it.channels_covered is not None and not it.trouble]
 
     def can_certify(self) -> bool:
         """Return True if enough members are there for an entry, if only for a `back` step."""
@@ -234,6 +263,11 @@ class Members:
         counts = (report.channels_covered for report in self.reports().values())
         known, t = sorted(count for count in counts if count is not None), self._group.t
         return known[-t] if len(known) >= t else None
+
+    def past_coins(self) -> set[bytes]:
+        """Return the closed channels of which t members say that they need no wallet coins any more."""
+        counts = Counter(key for report in self.reports().values() for key in set(report.past_coins))
+        return {key for key, count in counts.items() if count >= self._group.t}
 
     def exits_in_time(self) -> int:
         """Return in how many channels t members say that the coins can claim HTLCs that expire together."""

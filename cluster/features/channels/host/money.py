@@ -21,12 +21,14 @@ from cluster.features.channels.host.probes import Probes
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.route_hints import hint_news
 from cluster.features.channels.host.settlements import Settlements
+from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.movements import AskMovements
 from cluster.features.channels.protocol.payments import (
     MAX_BATCH,
+    AddInvoices,
     AskForwards,
     AskHint,
     AskInvoices,
@@ -36,7 +38,6 @@ from cluster.features.channels.protocol.payments import (
     AskReceipts,
     CancelInvoices,
     ConfirmBooked,
-    InvoiceNews,
     News,
     PayInvoices,
     PaymentAsks,
@@ -50,6 +51,7 @@ from cluster.protocol.messages.codec import Message
 from lightning.log.state import RULES, State
 from lightning.log.steps import CertifiedEntry
 from lightning.terms import Htlc
+from lightning.values import Refusal
 
 REFILL_MS = 1_000
 """How often steps are looked for while the log rests, since time and members' reports can make some due."""
@@ -66,6 +68,7 @@ class Money:
         self._wallet, self.payer = wallet, payer
         self.hints = Hints(wallet)
         self.invoices = Invoices(wallet, self.hints)
+        self.takings = self.invoices.takings
         self.bookings = Bookings(wallet, self.invoices)
         self._unstored = Unstored(wallet, self.hints)
         self.sales = self._unstored.sales
@@ -77,8 +80,8 @@ class Money:
         self._returns = Returns(wallet)
         self._refill_at_ms = 0
         self._has_run = False
-        self._held: list[tuple[Message, tuple[InvoiceNews, ...]]] = []
-        """The answers with new invoices that wait for the roll call."""
+        self._held: list[tuple[Message, AddInvoices | SignInvoices]] = []
+        """The requests for new invoices that wait for the roll call."""
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
         wallet.on_failed = self._failed
@@ -111,10 +114,8 @@ class Money:
         elif wallet.records.state.rules < RULES:
             # The log may never take its upgrade, and would then accept no payment of the invoice.
             raise wallet.log.obstacle()
-        elif isinstance(asks, SignInvoices):
-            news = self._unstored.sign(asks.invoices, message.header.sender)
         else:
-            self._held.append((message, tuple(self.invoices.add(asks.invoices, message.header.sender))))
+            self._held.append((message, asks))
             wallet.rounds.call_roll()
             return self._send_held()
         send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news)))
@@ -152,6 +153,7 @@ class Money:
     def end_turn(self) -> None:
         """Store and send what this turn has collected."""
         self._wallet.preimages.store()
+        self.takings.store()
         self.invoices.tell_clients()
         self._send_held()
 
@@ -183,9 +185,17 @@ class Money:
         if not self._held or (len(self._held) < _MAX_HELD and wallet.members.is_call_open()):
             return
         held, self._held = self._held, []
-        news = replace(blank_news(wallet), lacks_members=wallet.members.silence() is not None)
-        for message, invoices in held:
-            send_news(wallet, message, replace(news, invoices=invoices))
+        for message, asks in held:
+            send_news(wallet, message, self._new_invoices(asks, message.header.sender))
+
+    def _new_invoices(self, asks: AddInvoices | SignInvoices, client: bytes) -> News:
+        if isinstance(asks, AddInvoices):
+            return self.invoices.add(asks, client)
+        try:
+            signed = self._unstored.sign(asks.invoices, client)
+        except Refusal as refusal:
+            return replace(blank_news(self._wallet), refused=shown(refusal))
+        return replace(blank_news(self._wallet), invoices=tuple(signed))
 
     def _fill(self, entry: NextEntry) -> None:
         filling.fill(self._wallet, self._receiver, self.forwarder, self.payer, self._fees, entry)

@@ -15,13 +15,15 @@ from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.invoices import Invoices, Issued
+from cluster.features.channels.host.means import Means
 from cluster.features.channels.host.next_entry import NextEntry
-from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.host.troubles import Trouble, bounded
 from cluster.features.channels.host.unstored import Unstored
 from cluster.features.channels.host.updates import htlc_of
+from cluster.features.channels.protocol.ability import Stop, receiving_stop
 from cluster.protocol.machine.step import Notice
 from lightning.log import capacity, fee_rates, queries
-from lightning.log.receiving import blocks_needed, channels_at_stake, deadlines_of, exits_at_once
+from lightning.log.receiving import blocks_needed
 from lightning.log.state import Add, InvoiceLock, State
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
@@ -38,6 +40,9 @@ PARTS_WAIT_MS = 60_000
 
 MARGIN_BLOCKS = 12
 """What an HTLC must have left beyond the members' limit. If they refused its preimage, the channel would close."""
+
+TELL_EVERY_MS = 600_000
+"""How often the owner is told of failed payments of one kind, since any payer can cause some."""
 
 _LACK_OF_ROOM = Tag.DUST, Tag.HTLC_COUNT
 
@@ -67,6 +72,17 @@ class Passing(NamedTuple):
     since_ms: int
 
 
+class _Reason(NamedTuple):
+    """Why a valid payment is not accepted. There are few kinds, and `text` is for the owner."""
+
+    kind: str
+    text: str
+
+
+_INCOMPLETE = _Reason("parts", "not all of its parts arrived")
+_HANDOVER = _Reason("handover", "the channels are being handed over to new members")
+
+
 class _Part(NamedTuple):
     key: _Key
     htlc: Htlc
@@ -91,13 +107,18 @@ def _is_whole(parts: Sequence[_Part]) -> bool:
     return sum(part.arrived.msat for part in parts) >= parts[0].arrived.total_msat
 
 
+def _deadlines(parts: Sequence[_Part]) -> set[tuple[bytes, int]]:
+    """Return the channel and the expiry of each part that could force an exit."""
+    return {(part.key[0], part.htlc.expiry) for part in parts if not capacity.is_small(part.htlc.msat)}
+
+
 class Receiver:
     """The decisions on the HTLCs that are neither accepted nor failed in the log."""
 
     def __init__(self, wallet: WalletParts, invoices: Invoices, unstored: Unstored) -> None:
         self._wallet, self._invoices, self._unstored = wallet, invoices, unstored
         self._open: dict[_Key, _Part | Passing | Failure] = {}
-        self._warned_at_tip = 0
+        self._told_at_ms: dict[str, int] = {}
         self._peeled: dict[bytes, dict[Htlc, _Part | Passing | None]] = {}
         """By channel, what `_coming` last found. None stands for an HTLC that must fail."""
 
@@ -131,30 +152,17 @@ class Receiver:
         }
         if not self._open:
             return
-        tip, paying = self._fresh_tip(), {}
-        at_stake, covered = channels_at_stake(entry.state.accepted), self._wallet.members.channels_covered()
-        deadlines, most = deadlines_of(entry.state.accepted), self._wallet.members.exits_in_time()
+        means, paying = Means(self._wallet, entry.state), {}
         for parts in sorted(_payments(self._open.values()), key=lambda each: each[0].since_ms):
-            if (accept := self._judge(entry.state, parts, tip)) is None:
-                continue
-            new = {(part.key[0], part.htlc.expiry) for part in parts if not capacity.is_small(part.htlc.msat)}
-            more = {channel_id for channel_id, _ in new}
-            if not entry.may_accept:
-                self._hold(parts)
-            elif more and len(at_stake | more) > (covered or 0):
-                self._hold(parts)  # members would refuse its preimage, and its channel would have to close
-            elif exits_at_once(deadlines | new, new) > most:
-                self._hold_for_coins(parts, most, tip)
-            else:
+            if (accept := self._judge(entry, parts, means)) is not None:
                 paying[accept] = parts
-                deadlines |= new
-                at_stake |= more
         for accept, refusal in entry.add_each(list(paying)):
+            reason = _Reason(refusal.tag, refusal.reason)
             # Room comes back as soon as the HTLCs that are accepted now are settled.
             if refusal.tag == Trouble.ENTRY_FULL or (refusal.tag in _LACK_OF_ROOM and entry.state.accepted):
-                self._hold(paying.pop(accept))
+                self._hold(paying.pop(accept), reason)
             else:
-                self._reject(paying.pop(accept), tip)
+                self._decline(paying.pop(accept), reason)
         self._invoices.keep(filter(None, (self._described(parts[0]) for parts in paying.values())))
 
     def expected(self, hosted: Hosted) -> Iterator[bytes]:
@@ -198,16 +206,13 @@ class Receiver:
         return [part for part in parts.values() if _payment_of(part) == payment]
 
     def _would_accept(self, parts: Sequence[_Part]) -> bool:
-        state, tip = self._wallet.records.state, self._fresh_tip()
-        if self._safe_lock(state, parts, tip) is None or not self._is_ready(state, parts, tip):
+        state = self._wallet.records.state
+        if self._safe_lock(state, parts) is None or not _is_whole(parts):
             return False
-        at_stake, dust_msat = set(), Counter[bytes]()
-        for part in parts:
-            if capacity.is_small(part.htlc.msat):
-                dust_msat[part.key[0]] += part.htlc.msat
-            else:
-                at_stake.add(part.key[0])
-        return len(at_stake) <= (self._wallet.members.channels_covered() or 0) and all(
+        dust_msat = Counter[bytes]()
+        for part in (part for part in parts if capacity.is_small(part.htlc.msat)):
+            dust_msat[part.key[0]] += part.htlc.msat
+        return self._stop(state, parts, Means(self._wallet, state)) is None and all(
             msat <= capacity.dust_cap_msat(known_channel(state, key)) for key, msat in dust_msat.items()
         )
 
@@ -236,43 +241,43 @@ class Receiver:
             case malformed:
                 return Failure(code=malformed.code)
 
-    def _fresh_tip(self) -> int:
-        """Return the height of the chain, or 0 if too few members see it to open a preimage."""
-        members = self._wallet.members
-        seeing = sum(report.tip > 0 for report in members.reports().values())
-        return members.tip() if seeing >= self._wallet.group.t else 0
-
-    def _judge(self, state: State, parts: Sequence[_Part], tip: int) -> Accept | None:
-        if (lock := self._safe_lock(state, parts, tip)) is None:
-            self._reject(parts, tip)
-        elif self._is_ready(state, parts, tip):
-            return Accept(lock, tuple(part.key for part in parts))
+    def _judge(self, entry: NextEntry, parts: Sequence[_Part], means: Means) -> Accept | None:
+        """Return the step that accepts a payment, or else hold or fail its parts."""
+        if (lock := self._safe_lock(entry.state, parts)) is None:
+            self._reject(parts)
+        elif (stop := self._stop(entry.state, parts, means)) is not None:
+            decide = self._hold if stop.may_pass else self._decline
+            decide(parts, _Reason(stop.hindrance.code, stop.hindrance.line))
+        elif not _is_whole(parts):
+            self._hold(parts, _INCOMPLETE)
+        elif not entry.may_accept:
+            self._hold(parts, _HANDOVER)
+        elif (most := means.take(_deadlines(parts))) is not None:
+            # Members would refuse its preimage, and its channel would have to close.
+            text = f"the wallet's coins can close only {most} channels in time, and so many have unsettled payments"
+            self._hold(parts, _Reason(Trouble.NO_COINS, f"{text}; {self._wallet.members.exits_advice()}"))
         else:
-            self._hold(parts)
+            return Accept(lock, tuple(part.key for part in parts))
         return None
 
-    def _safe_lock(self, state: State, parts: Sequence[_Part], tip: int) -> InvoiceLock | None:
-        """Return the lock of the invoice that these parts pay, or None if they must fail."""
-        wallet = self._wallet
-        if wallet.members.lacking_room() is not None:
-            return None
-        least_expiry = tip + blocks_needed(wallet.group) + MARGIN_BLOCKS
-        is_unsafe = any(part.htlc.expiry < least_expiry for part in parts) or any(
-            wallet.channels[channel_id].is_ending for channel_id in {part.key[0] for part in parts}
-        )
+    def _safe_lock(self, state: State, parts: Sequence[_Part]) -> InvoiceLock | None:
+        """Return the lock of the invoice that these parts pay, or None if the payer has made a mistake."""
+        least_expiry = self._wallet.members.tip() + blocks_needed(self._wallet.group) + MARGIN_BLOCKS
+        is_unsafe = any(part.htlc.expiry < least_expiry for part in parts)
         return None if is_unsafe or len(parts) > MAX_HTLCS else self._payable(state, parts[0])
 
-    def _is_ready(self, state: State, parts: Sequence[_Part], tip: int) -> bool:
-        """Return True if the parts are complete and can be settled. An accepted HTLC that is not forces a close."""
-        return (
-            _is_whole(parts)
-            and tip > 0
-            and all(self._can_settle(state, key) for key in {part.key[0] for part in parts})
-        )
-
-    def _can_settle(self, state: State, channel_id: bytes) -> bool:
-        is_talking = self._wallet.channels[channel_id].is_talking
-        return is_talking and fee_rates.excess(known_channel(state, channel_id)) is None
+    def _stop(self, state: State, parts: Sequence[_Part], means: Means) -> Stop | None:
+        """Return what stops a payment, a lasting reason first. An accepted HTLC that is not settled forces a close."""
+        largest_msat = {part.key[0]: part.htlc.msat for part in sorted(parts, key=lambda it: it.htlc.msat)}
+        lacks_coins = not means.covers({key for key, _ in _deadlines(parts)})
+        stops = []
+        for key, msat in largest_msat.items():
+            hosted = self._wallet.channels[key]
+            facts = means.added_to(hosted.facts, lacks_coins=lacks_coins)
+            if fee_rates.excess(known_channel(state, key)) is not None:  # by a `take` in this entry
+                facts = replace(facts, is_halted=True)
+            stops.append(receiving_stop(hosted.channel, facts, msat))
+        return min(filter(None, stops), key=lambda stop: stop.may_pass, default=None)
 
     def _described(self, part: _Part) -> Issued | None:
         metadata, secret = part.arrived.metadata, part.arrived.payment_secret
@@ -299,24 +304,28 @@ class Receiver:
 
     # After any other code than these two, lnd avoids the payee for all payments.
 
-    def _reject(self, parts: Sequence[_Part], tip: int) -> None:
+    def _reject(self, parts: Sequence[_Part]) -> None:
+        tip = self._wallet.members.tip()
         for part in parts:
             self._open[part.key] = Failure(unknown_payment(part.arrived.shared_secret, part.htlc.msat, tip))
 
-    def _hold_for_coins(self, parts: Sequence[_Part], most: int, tip: int) -> None:
-        """Hold parts until other channels have settled. If they fail for that, tell the owner, once in a block."""
-        self._hold(parts)
-        if isinstance(self._open[parts[0].key], Failure) and tip != self._warned_at_tip:
-            self._warned_at_tip, context, wallet_id = tip, self._wallet.context, self._wallet.group.wallet_id
-            text = (
-                f"declined a payment, since the wallet's coins can close only {most} channels in time, and so many "
-                f"have unsettled payments; {self._wallet.members.exits_advice()}"
-            )
-            name = context.desk.wallet(wallet_id).charter.name
-            context.turn.notify(Notice(wallet_id, name, text, Trouble.NO_COINS.value))
+    def _decline(self, parts: Sequence[_Part], reason: _Reason) -> None:
+        """Fail a valid payment at once. After `MPP_TIMEOUT`, lnd would repeat it for a minute and use up the book."""
+        self._reject(parts)
+        self._tell(parts, reason)
 
-    def _hold(self, parts: Sequence[_Part]) -> None:
+    def _hold(self, parts: Sequence[_Part], reason: _Reason) -> None:
         """Leave parts undecided, unless they have waited too long."""
         if self._wallet.context.now_ms - min(part.since_ms for part in parts) >= PARTS_WAIT_MS:
             for part in parts:
                 self._open[part.key] = Failure(seal_failure(part.arrived.shared_secret, Code.MPP_TIMEOUT))
+            self._tell(parts, reason)
+
+    def _tell(self, parts: Sequence[_Part], reason: _Reason) -> None:
+        context, wallet_id = self._wallet.context, self._wallet.group.wallet_id
+        told_at_ms = self._told_at_ms.get(reason.kind)
+        if told_at_ms is None or context.now_ms - told_at_ms >= TELL_EVERY_MS:
+            self._told_at_ms[reason.kind] = context.now_ms
+            text = f"a payment of {parts[0].arrived.total_msat:,} msat to this wallet failed: {reason.text}"
+            name = context.desk.wallet(wallet_id).charter.name
+            context.turn.notify(Notice(wallet_id, name, bounded(text), Trouble.PAYMENT_FAILED.value))

@@ -10,6 +10,7 @@ from cluster.features.channels.host.close_status import chain_trouble, peer_trou
 from cluster.features.channels.host.closing import closes_by_itself, is_retried
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.htlc_facts import lacking_views
+from cluster.features.channels.host.means import Means
 from cluster.features.channels.host.opening import overdue_funding, unreachable
 from cluster.features.channels.host.proposals import most_bits
 from cluster.features.channels.host.records import Note
@@ -26,10 +27,8 @@ from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import EXIT_HELD, MAX_BOOKS, MAX_ENDED, HostedChannel, Status
 from cluster.protocol.requests.channel_results import ChannelPhase
-from lightning.log.capacity import is_small
 from lightning.log.closing_duty import RENEW, Reason
 from lightning.log.fee_rates import excess
-from lightning.log.queries import receivable_msat
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
 from lightning.revocation import STATE_OLD
@@ -53,10 +52,11 @@ _RECENT_MS = 60_000
 """How long the refusal of a request is shown in place of any other trouble, for the client that waits for it."""
 
 
-def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> Status:
+def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers], means: Means) -> Status:
     """Return the certified state, and the host's own account of everything else."""
     members, records, context = wallet.members, wallet.records, wallet.context
-    uncovered = uncovered_channels(wallet)
+    uncovered = means.uncovered()
+    funded = {each.id for each in records.state.channels if each.stage is Stage.FUNDED}
     listed = [
         _ended(note, note.ended) if note.ended else live_channel(channels[note.channel], uncovered)
         for note in _shown_notes(wallet, channels)
@@ -71,8 +71,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> 
         tip=members.tip(),
         feerate=members.feerate(),
         exit_rate=members.exit_rate(),
-        missing_sats=members.missing_sats(sum(it.stage is Stage.FUNDED for it in records.state.channels))
-        or 0,
+        missing_sats=members.missing_sats(len(funded | means.bound)) or 0,
         book_bits=most_bits(wallet),
         reserved_books=tuple(wallet.reserved_books.open.values())[:MAX_BOOKS],
         dealers=members.dealers(),
@@ -254,17 +253,3 @@ def _advice(hosted: Hosted, phase: ChannelPhase, uncovered: Collection[bytes]) -
             Trouble.MEMBERS_ASLEEP, "a restored member may not yet vouch here", f"start or unlock {names}"
         )
     return _NO_COINS if hosted.id in uncovered else None
-
-
-def uncovered_channels(wallet: WalletParts) -> Collection[bytes]:
-    """Return the channels that the wallet's coins do not cover, if they cover first those that can receive most."""
-    if (covered := wallet.members.channels_covered()) is None or covered >= len(
-        wallet.records.state.channels
-    ):
-        return ()
-    inbound_msat = {
-        each.id: msat for each in wallet.records.state.channels if (msat := receivable_msat(each))
-    }
-    if is_small(sum(inbound_msat.values())):
-        return ()
-    return sorted(inbound_msat, key=inbound_msat.__getitem__, reverse=True)[covered:]

@@ -52,6 +52,8 @@ class Trouble(StrEnum):
     FAULT = "channel-host-fault"
     NO_CHANNEL = "channel-none"
     NO_COINS = "channel-no-coins"
+    NO_VIEW = "channel-no-view"
+    PAYMENT_FAILED = "channel-payment-failed"
     UNKNOWN_INVOICE = "invoice-unknown"
     FEE_CAP = "channel-fee-cap"
     """The peer's commitment would pay a fee that members do not sign."""

@@ -10,12 +10,12 @@ from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.demand import Demand
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.invoices import Issued, check_receivable, signed_text
+from cluster.features.channels.host.invoices import Issued, check_payable, signed_text
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.abilities import receivable_of
+from cluster.features.channels.protocol.abilities import from_strangers
 from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.payments import InvoiceNews, NewInvoice, PayTrouble, UnstoredInvoice
-from cluster.features.channels.protocol.receivable import Sale, Shortfall, shortfall
+from cluster.features.channels.protocol.receivable import Sale
 from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
 from curve import SecretScalar
 from lightning import invoices
@@ -115,13 +115,7 @@ class Unstored:
 
     def _paths(self, abilities: Mapping[bytes, Ability], msat: int) -> invoices.Hints:
         """Return an invoice's hints. Raise Refusal if paying it would fail, since its payer sees no warning."""
-        receivable = receivable_of(abilities.values())
-        if lacking := shortfall(msat, receivable.most_msat, receivable.ranges_msat):
-            reason = f"the channels can receive {receivable.most_msat:,} msat, and not {msat:,}"
-            if lacking is Shortfall.TOO_SMALL:
-                raise Refusal(lacking, f"the peer forwards no payment as small as {msat:,} msat")
-            raise Refusal(lacking, f"{reason}: {receivable.why}", f"{receivable.do}")
-        check_receivable(self._wallet, msat)
+        check_payable(from_strangers(abilities.values()), msat)
         return self._hints.paths(self._hints.choose(abilities, msat))
 
 

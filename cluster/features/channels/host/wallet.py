@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 from msgspec.structs import replace
@@ -15,6 +15,7 @@ from cluster.features.channels.host.aliases import AliasKeeper
 from cluster.features.channels.host.announcements import Announcements
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.demand import judged_sales
 from cluster.features.channels.host.forward_screening import forward_list
 from cluster.features.channels.host.handover import HandoverLeader
 from cluster.features.channels.host.hosted import Hosted, WalletParts
@@ -42,7 +43,8 @@ from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.host.visits import Visits
-from cluster.features.channels.protocol.abilities import receivable_of
+from cluster.features.channels.protocol.abilities import abilities_of, from_strangers
+from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.accepting import AcceptChannels
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.claims import ClaimLeader
@@ -221,9 +223,17 @@ class HostedWallet:
         return replace(status, book_bytes=book_bytes, refused=refused)
 
     def receivable(self) -> Receivable:
-        """Return what the channels can receive now."""
+        """Return what the public routes can receive now."""
         self.visits.follow()
-        return receivable_of(self.money.hints.abilities().values())
+        return self._for_sales(self.money.hints.abilities())
+
+    def with_sales(self, status: Status) -> Status:
+        """Add to a status what the public routes can receive, and what they ask for."""
+        receivable = self._for_sales(abilities_of(status, self.parts.group.w))
+        return replace(status, receivable=receivable, sales=judged_sales(self.money.sales(), receivable))
+
+    def _for_sales(self, abilities: Mapping[bytes, Ability]) -> Receivable:
+        return replace(from_strangers(abilities.values()), week_msat=self.money.takings.week_msat())
 
     def _status_for(self, client: bytes) -> Status:
         self.accounts.follow(at_once=True)
@@ -242,8 +252,7 @@ class HostedWallet:
             status = replace(status, forward_list=forward_list(self.parts))
         if not self.parts.log.leads:
             return status
-        status = self.accounts.with_receivable(status, self.money.sales())
-        return replace(status, dates=self.accounts.dates.shown())
+        return replace(self.with_sales(status), dates=self.accounts.dates.shown())
 
     def answer_payments(self, asks: PaymentAsks | FetchInvoice, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.features.channels.protocol.ability import (
     BRIEF_S,
+    INTERRUPTED,
     LONG_S,
     UNCOVERED_MSAT,
     Ability,
@@ -33,23 +34,27 @@ _HALTING_TAGS = {
     "channel-fee-cap",
 }
 _ABSENT = (ChannelCondition.PEER_AWAY, ChannelCondition.MEMBERS_ASLEEP)
-_INTERRUPTED = (*_ABSENT, ChannelCondition.NOT_RESUMED, ChannelCondition.HALTED)
 _UNROUTED = (Limit.NO_HINT, Limit.DISABLED)
-_STOPS_RECEIVING = (Limit.DISK_LOW, Limit.HIGH_FEE)
 _MAX_TEXT_CHARS = 500
 
 _NO_CHANNEL = Hindrance(
-    ChannelCondition.ENDED, "the wallet has no open channel", "see `assent pages hold-a-channel`"
+    ChannelCondition.ENDED,
+    "the wallet has no open channel",
+    "let a peer open one with `assent channel accept`",
 )
-_NO_COINS = Hindrance(
-    Limit.TOO_FEW_COINS,
-    "the wallet lacks on-chain coins for a forced close",
-    "send the channel wallet the coin that `assent channel list` names, and let it confirm",
+_NOT_YET = Hindrance(
+    ChannelCondition.OPENING, "no channel is open yet", "wait until its funding has 6 confirmations"
 )
-_NO_ROOM = Hindrance(
+_FULL = "the peers have no more to send"
+_RENEW = Hindrance(
     ChannelCondition.READY,
-    "the peers have no more to send",
-    "move funds out with `assent channel loop-out`, or see `assent pages get-inbound-liquidity`",
+    _FULL,
+    "have the peer fund a new channel in its place with `assent channel renew ID`",
+)
+_ACCEPT = Hindrance(
+    ChannelCondition.READY,
+    _FULL,
+    "let a peer open a channel with `assent channel accept`, or see `assent pages get-inbound-liquidity`",
 )
 _PEER_LIMITS = Hindrance(
     ChannelCondition.READY,
@@ -77,7 +82,11 @@ def total_receivable_msat(abilities: Collection[Ability]) -> int:
 def receivable_of(abilities: Collection[Ability]) -> Receivable:
     """Return what these channels can receive together, and why not more."""
     routed = [each for each in abilities if not any(it.code in _UNROUTED for it in each.hindrances)]
-    stopped = [each for each in abilities if each.hindrances and each.condition in _INTERRUPTED]
+    briefly = [
+        each.stop.may_pass if each.stop else each.stuck_s < BRIEF_S and not each.is_stuck
+        for each in abilities
+        if (each.stop and not each.inbound_msat) or (each.hindrances and each.condition in INTERRUPTED)
+    ]
     limit = _main_limit(abilities)
     return Receivable(
         total_receivable_msat(abilities),
@@ -86,25 +95,42 @@ def receivable_of(abilities: Collection[Ability]) -> Receivable:
         tuple((each.min_receive_msat, each.receivable_msat) for each in abilities if each.receivable_msat),
         limit.why[:_MAX_TEXT_CHARS],
         limit.do[:_MAX_TEXT_CHARS],
-        is_brief=bool(stopped) and all(each.stuck_s < BRIEF_S and not each.is_stuck for each in stopped),
+        is_brief=bool(briefly) and all(briefly),
+        lacks_view=limit.code is Limit.NO_VIEW,
+        capacity_msat=sum(each.capacity_msat for each in abilities),
+    )
+
+
+def from_strangers(abilities: Collection[Ability]) -> Receivable:
+    """Return what a payer that is no peer can send. It finds a channel only by the hint in the invoice."""
+    return receivable_of(
+        [
+            replace(each, receivable_msat=0, inbound_msat=0, room_msat=0)
+            if any(it.code is Limit.NO_HINT for it in each.hindrances)
+            else each
+            for each in abilities
+        ]
     )
 
 
 def _main_limit(abilities: Collection[Ability]) -> Hindrance:
     ready = [each for each in abilities if each.condition is ChannelCondition.READY]
     limits = [
-        *(each.hindrances[0] for each in abilities if each.hindrances and each.condition in _INTERRUPTED),
+        *(each.stop.hindrance for each in ready if each.stop),
+        *(each.hindrances[0] for each in abilities if each.hindrances and each.condition in INTERRUPTED),
         *(it for each in ready for it in each.hindrances if it.code in _UNROUTED),
         *(
             it
             for each in ready
             for it in each.hindrances
-            if it.code in _STOPS_RECEIVING and not each.inbound_msat
+            if it.code is Limit.HIGH_FEE and not each.inbound_msat
         ),
-        *(_NO_COINS for each in ready if each.receivable_msat < each.inbound_msat),
         *(_PEER_LIMITS for each in ready if each.inbound_msat < each.room_msat),
+        *(_RENEW for each in ready if not each.we_fund),
+        *(_ACCEPT for _ in ready),
+        *(_NOT_YET for each in abilities if each.condition is ChannelCondition.OPENING),
     ]
-    return next(iter(limits), _NO_ROOM if ready else _NO_CHANNEL)
+    return next(iter(limits), _NO_CHANNEL)
 
 
 def worth_hinting(abilities: Mapping[bytes, Ability], msat: int) -> list[bytes]:

@@ -44,6 +44,7 @@ class Limit(StrEnum):
     DISK_LOW = "disk-low"
     HIGH_FEE = "high-fee"
     TOO_FEW_COINS = "too-few-coins"
+    NO_VIEW = "no-view"
 
 
 class Hindrance(Struct, frozen=True):
@@ -60,6 +61,13 @@ class Hindrance(Struct, frozen=True):
         return f"{self.why}; {self.do}"
 
 
+class Stop(Struct, frozen=True):
+    """Why a payment cannot be received. If that `may_pass` within seconds, its HTLCs are held, and otherwise failed."""
+
+    hindrance: Hindrance
+    may_pass: bool = False
+
+
 class Ability(Struct, frozen=True):
     """What a channel can do now.
 
@@ -70,6 +78,7 @@ class Ability(Struct, frozen=True):
         inbound_msat: what it could receive if the wallet had enough coins.
         is_resuming: the peer has only just connected.
         room_msat: what the peer can still send in any number of payments.
+        stop: what `receiving_stop` says of the largest payment that the peer could send, if it is ready.
     """
 
     condition: ChannelCondition
@@ -83,6 +92,9 @@ class Ability(Struct, frozen=True):
     min_receive_msat: int = 0
     is_resuming: bool = False
     room_msat: int = 0
+    stop: Stop | None = None
+    capacity_msat: int = 0
+    we_fund: bool = False
 
 
 _FORCE = f"close it with `assent channel close ID --force`, {UNLESS_RESTORED}"
@@ -103,7 +115,16 @@ _WORDS = {
         "the channel takes no payments, and its close is not confirmed",
         "wait, or see `assent channel close --help` for a higher fee",
     ),
+    ChannelCondition.ENDED: ("the channel is closed", "let a peer open another with `assent channel accept`"),
 }
+INTERRUPTED = (
+    ChannelCondition.PEER_AWAY,
+    ChannelCondition.MEMBERS_ASLEEP,
+    ChannelCondition.NOT_RESUMED,
+    ChannelCondition.HALTED,
+)
+"""The conditions from which an open channel can become ready again."""
+
 _WAIT = "wait a moment, and if it lasts, ask the peer's owner"
 _AT_FIRST = {
     ChannelCondition.PEER_AWAY: "wait for it, or if it has moved, run `assent channel address`",
@@ -131,6 +152,32 @@ _FROZEN = Hindrance(
     "the wallet is frozen, so it can be paid but cannot pay",
     "`assent status` on a member says for how long",
 )
+_SEND_COIN = "send the channel wallet the coin that `assent channel list` names, and let it confirm"
+_NO_COINS = Hindrance(Limit.TOO_FEW_COINS, "the wallet lacks on-chain coins for a forced close", _SEND_COIN)
+COINS_BOUND = Hindrance(
+    Limit.TOO_FEW_COINS,
+    "the wallet's on-chain coins are kept for an unsettled payment in another channel",
+    f"wait until that is settled, or claimed on chain with 6 confirmations, or {_SEND_COIN}",
+)
+
+
+def receiving_stop(channel: Channel, facts: ChannelFacts, msat: int) -> Stop | None:
+    """Return why the wallet would not accept an HTLC of this amount in a certified channel now, or None.
+
+    The host accepts HTLCs by this, and every figure, warning and finding about receiving follows from it.
+    """
+    if (condition := condition_of(channel, facts)) is not ChannelCondition.READY:
+        hindrance = _main_hindrance(condition, facts) or _usual_hindrance(condition, facts)
+        return Stop(hindrance, may_pass=condition in INTERRUPTED)
+    if facts.no_room is not None:
+        return Stop(_told(Limit.DISK_LOW, facts.no_room))
+    if facts.silence is not None:
+        return Stop(_told(ChannelCondition.MEMBERS_ASLEEP, facts.silence), may_pass=True)
+    if facts.no_view is not None:
+        return Stop(_told(Limit.NO_VIEW, facts.no_view), may_pass=facts.is_view_awaited)
+    if facts.lacks_coins and not capacity.is_small(msat):
+        return Stop(COINS_BOUND if facts.are_coins_bound else _NO_COINS)
+    return None
 
 
 def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
@@ -141,7 +188,8 @@ def ability_of(channel: Channel, facts: ChannelFacts, tip: int = 0) -> Ability:
     main = _main_hindrance(condition, facts)
     hindrances = (*(() if main is None else (main,)), *_further_hindrances(channel, condition, facts, tip))
     if condition is ChannelCondition.READY and facts.no_room is not None:
-        return Ability(condition, (_told(Limit.DISK_LOW, facts.no_room), *hindrances))
+        hindrances = (_told(Limit.DISK_LOW, facts.no_room), *hindrances)
+        return Ability(condition, hindrances, stop=receiving_stop(channel, facts, 1))
     if condition is ChannelCondition.READY:
         return _with_amounts(Ability(condition, hindrances), channel, facts)
     if main is None:
@@ -184,7 +232,10 @@ def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ab
     least_msat = max(1, terms.ours.limits.htlc_min_msat, forwarding.min_msat)
     room_msat = queries.receivable_msat(channel)
     most_msat = min(room_msat, _allowed_msat(channel, least_msat, forwarding.max_msat))
-    covered_msat = min(most_msat, UNCOVERED_MSAT) if facts.lacks_coins else most_msat
+    if receiving_stop(channel, facts, 1) is not None:
+        most_msat = 0
+    stop = receiving_stop(channel, facts, most_msat)
+    covered_msat = most_msat if stop is None else min(most_msat, UNCOVERED_MSAT)
     min_send_msat, sendable_msat = sending_range_msat(channel)
     # lnd sends no terms for a funding that has left the block in which it took it as confirmed.
     no_hint = replace(_NO_HINT, do="close it and open another") if facts.reorganised else _NO_HINT
@@ -203,6 +254,9 @@ def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ab
         min_send_msat=min_send_msat,
         min_receive_msat=least_msat,
         room_msat=room_msat if most_msat >= least_msat else 0,
+        stop=stop,
+        capacity_msat=1_000 * terms.sats,
+        we_fund=terms.we_fund,
     )
 
 
@@ -250,6 +304,8 @@ def _further_hindrances(
         yield _usual_hindrance(ChannelCondition.PEER_AWAY, facts)
     if condition is ChannelCondition.READY and facts.silence is not None and facts.silence != facts.no_room:
         yield _told(ChannelCondition.MEMBERS_ASLEEP, facts.silence)
+    if condition is ChannelCondition.READY and facts.no_view is not None:
+        yield _told(Limit.NO_VIEW, facts.no_view)
     if condition is ChannelCondition.READY and facts.few_exits is not None:
         yield _told(Limit.TOO_FEW_COINS, facts.few_exits)
     if condition is ChannelCondition.READY and fee_rates.is_high(channel):

@@ -32,6 +32,9 @@ class ChannelFacts(Value, frozen=True):
         is_frozen: so many members report a freeze that no payment is approved.
         cause: the host's reason, unlike `HostedChannel.trouble` never the refusal of a request.
         lacks_coins: the wallet's coins could not claim a payment in it on chain.
+        are_coins_bound: that is so because a channel that is closing or hindered still needs them.
+        no_view: whose chain backend to check, if too few members see the chain to release a preimage.
+        is_view_awaited: that began only just now, as when members restart.
         forwarding: None until the peer has sent its `channel_update`.
         stuck_s, stuck_blocks: for how long it has been opening, closing, or open and not ready.
         reorganised: the height at which the peer took the funding as confirmed, and its other height now, or 0.
@@ -68,3 +71,6 @@ class ChannelFacts(Value, frozen=True):
     invoiced: Invoiced = ()
     locks_a_day: U32 = 0
     uses_hint: bool = False
+    are_coins_bound: bool = False
+    no_view: Refused | None = None
+    is_view_awaited: bool = False

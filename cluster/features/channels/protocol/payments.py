@@ -88,9 +88,10 @@ class NewInvoice(Value, frozen=True):
 
 
 class AddInvoices(Value, frozen=True, tag="add-invoices"):
-    """Asks the host to sign and store invoices."""
+    """Asks the host to sign and store invoices. It refuses those in `must_be_payable` if paying would fail now."""
 
     invoices: Annotated[tuple[NewInvoice, ...], Meta(max_length=MAX_BATCH)]
+    must_be_payable: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)] = ()
 
 
 class UnstoredInvoice(Value, frozen=True):
@@ -287,8 +288,8 @@ class News(Value, frozen=True):
     invoices: Annotated[tuple[InvoiceNews, ...], Meta(max_length=MAX_BATCH)] = ()
     quote: Quote | None = None
     refused: Refused | None = None
-    lacks_members: bool = False
-    """Set beside new invoices if too few members answer. The status then names them."""
+    may_fail: bool = False
+    """Set beside new invoices if paying one would fail now. The status then says why."""
     jammed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     """Beside `payments` and in the answer to `AskNeeds`, the channels for which the client should request no more."""
     needs: Annotated[tuple[Annotated[bytes, Meta(max_length=32)], ...], Meta(max_length=MAX_SCREENED)] = ()

@@ -1,4 +1,4 @@
-"""What a wallet can receive now. Every way to make an invoice, and every finding about sales, asks here."""
+"""What a wallet can receive now, as `receivable_of` adds it up from each channel's `receiving_stop`."""
 
 from __future__ import annotations
 
@@ -32,6 +32,9 @@ class Receivable(Value, frozen=True):
         routed_msat: the largest payment from a payer that is not a channel's peer.
         why, do: what keeps them from receiving more, and what helps.
         is_brief: that began only just now, as when a peer reconnects.
+        lacks_view: the reason is that too few members see the chain.
+        capacity_msat: the size of the channels that are ready.
+        week_msat: what public routes take in a week, at their recent pace.
     """
 
     most_msat: Msat = 0
@@ -41,6 +44,9 @@ class Receivable(Value, frozen=True):
     why: Text = ""
     do: Text = ""
     is_brief: bool = False
+    lacks_view: bool = False
+    capacity_msat: Msat = 0
+    week_msat: Msat = 0
 
 
 class Sale(Value, frozen=True):

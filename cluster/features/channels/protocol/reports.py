@@ -96,6 +96,8 @@ class Report(Value, frozen=True):
     """The channels that it does not close for a payment that expired while it was off."""
     suspended: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_SUSPENDED)] = ()
     """The identity keys that its owner has suspended, those of present clients first."""
+    past_coins: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
+    """The closed channels whose HTLCs need no wallet coins any more."""
 
 
 class Replies(Value, frozen=True):

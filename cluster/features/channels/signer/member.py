@@ -220,6 +220,7 @@ class Member:
             facts=fair_share(facts, 2 * MAX_CHANNELS, lambda stated: stated[0].channel),
             claims=on_chain.claims,
             missed_forwards=on_chain.missed_forwards,
+            past_coins=on_chain.past_coins,
             exiting=tuple(
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),

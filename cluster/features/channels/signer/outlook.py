@@ -41,6 +41,7 @@ class OnChainReport:
     claims: tuple[Claim, ...] = ()
     warnings: tuple[Concern, ...] = ()
     missed_forwards: tuple[bytes, ...] = ()
+    past_coins: tuple[bytes, ...] = ()
 
 
 class Outlook:
@@ -111,6 +112,11 @@ class Outlook:
         """True if a claim that is due takes wallet coins."""
         return any(pricing.duty.kind.needs_coins for listed in self._pricings.values() for pricing in listed)
 
+    @cached_property
+    def past_coins(self) -> tuple[bytes, ...]:
+        """The closed channels whose HTLCs need no wallet coins any more. The log keeps those for 100 blocks or more."""
+        return tuple(key for key, it in self._standings.items() if it.is_past_coins())[:MAX_CHANNELS]
+
     def fee_coins(self) -> set[Outpoint]:
         """Return the coins of the claims that the member proposes, and the inputs of those that it holds."""
         held = {spend.outpoint for it, _ in self._proposals if it.held for spend in it.held.tx.inputs}
@@ -158,7 +164,14 @@ class Outlook:
         tip, feerate = (self.sight.tip, self.sight.feerate) if is_fresh else (0, 0)
         facts = self._facts if states_facts else ()
         return OnChainReport(
-            tip, feerate, self._views, facts, self._claims, self._warnings, self._missed_forwards
+            tip,
+            feerate,
+            self._views,
+            facts,
+            self._claims,
+            self._warnings,
+            self._missed_forwards,
+            self.past_coins,
         )
 
     def _priced(self, duties: Sequence[Duty]) -> list[Pricing]:

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 from worlds import channel_log
 
 from assent._client.channels.totals import totals_of
-from cluster.features.channels.host.status import _NO_COINS, uncovered_channels
+from cluster.features.channels.host.means import Means
+from cluster.features.channels.host.status import _NO_COINS
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.requests import HostedChannel, Status
 from cluster.protocol.requests.channel_results import ChannelPhase
@@ -30,8 +31,9 @@ def state():
 
 @pytest.mark.parametrize("covered", [0, 1, 2])
 def test_only_the_largest_channels_that_the_coins_cover_are_counted(state, covered):
-    members = SimpleNamespace(channels_covered=lambda: covered)
-    uncovered = uncovered_channels(SimpleNamespace(records=SimpleNamespace(state=state), members=members))
+    well = dict.fromkeys(("silence", "lacking_room", "lacking_view"), lambda: None)
+    members = SimpleNamespace(channels_covered=lambda: covered, **well)
+    uncovered = Means(SimpleNamespace(members=members, channels={}), state).uncovered()
     hosted = tuple(
         HostedChannel(
             each.id, each.proposal.peer, 1, we_fund=False, phase=ChannelPhase.OPEN, is_connected=True,

@@ -199,7 +199,7 @@ def test_a_wallet_that_could_not_claim_a_payment_on_chain_takes_only_dust(cluste
         cluster.run(ms=500)
         [news] = cluster.ask_news(AddInvoices((cluster.new_invoice(3_000_000),))).invoices
         assert news.refused.tag == "channel-no-coins"
-        assert cluster.be_paid(earlier) == [Code.MPP_TIMEOUT]
+        assert cluster.be_paid(earlier) == [UNKNOWN]
         small = cluster.invoice(2_999_999)
         assert pays(cluster.be_paid(small)[0], small)
     cluster.mine()

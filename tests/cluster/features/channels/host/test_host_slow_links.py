@@ -5,6 +5,7 @@ from collections import Counter
 
 import pytest
 from worlds.distant_channels import MSAT, PEER, Distant
+from worlds.forwarding import send_terms
 from worlds.forwarding_host import Router
 
 from cluster.features.channels.host import order_window, peers
@@ -56,12 +57,13 @@ def kinds(orders):
 def test_a_channel_opens_pays_and_closes_over_slow_links(round_trip_ms, sent):
     everyone = "node0", "node1", "node2", "node3", PEER
     world = Distant(round_trips_ms=dict.fromkeys(everyone, round_trip_ms)).open()
+    send_terms(world)
     assert world.pay_invoice(world.peer_invoice(8 * MSAT)[0]).preimage
     sent.clear()
     assert world.timed_payment("out") <= 9 * round_trip_ms and world.timed_payment("in") <= 9 * round_trip_ms
     proposed = [order for order in sent if isinstance(order, Propose)]
     assert len(set(proposed)) == len(proposed) and kinds(sent)[AskNonces] == kinds(sent)[SignCommitment] > 0
-    assert not any(news.lacks_members for news in world.news)
+    assert not any(news.may_fail for news in world.news)
     world.close()
     assert world.finish().view.ending is Ending.MUTUAL
 

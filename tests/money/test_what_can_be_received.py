@@ -1,0 +1,162 @@
+"""What is announced as receivable is what the host accepts, and whatever stops a sale is named."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_members import HOST
+from worlds.forwarding import send_terms
+from worlds.seller import LARGE_MSAT, RESERVE_SATS, SMALL_MSAT, STOPPED, Seller
+from worlds.unstored import FAILED, ROUTE
+
+from assent._client.channels.health import health_of, receiver_health
+from assent._client.channels.totals import totals_of
+from assent._device.monitoring.checks import ReasonCode, _service_faults
+from assent._device.monitoring.service_status import ServiceStatus
+from cluster.errors import Refused
+from cluster.features.channels.host import receiving, takings
+from cluster.features.channels.protocol.payments import AddInvoices
+from cluster.features.channels.protocol.receivable import Sale
+from lightning.onion.codes import Code
+
+PRICE = [Sale(ROUTE, SMALL_MSAT, SMALL_MSAT)]
+
+
+def is_paid(result):
+    return isinstance(result, bytes)
+
+
+def on_web(shop):
+    return receiver_health(shop.wallet, shop.status(), PRICE)
+
+
+def faults(health):
+    return list(_service_faults(ServiceStatus({}, True, (health,)), "regtest"))
+
+
+def findings(shop):
+    return {it.code: it for it in health_of(shop.wallet, shop.roster, shop.status(), None).findings}
+
+
+def test_a_peers_forced_close_binds_the_coins_only_until_it_has_six_confirmations():
+    shop = Seller(coin_sats=RESERVE_SATS + 50_000)
+    old, new = shop.add_channel(), shop.add_channel(900_000)
+    earlier = shop.offer()
+    shop.leave_unsettled(old)
+    shop.close_by_peer(old)
+    assert isinstance(shop.offer(), Refused) and len(shop.about_sales()) == 2
+    assert findings(shop)["channel-exit-coins"].severity == "warning"
+    assert shop.buy(earlier, new) == FAILED and "unsettled payment" in shop.failures_told()[0]
+    assert is_paid(shop.buy(shop.offer(SMALL_MSAT)))
+    shop.mine(5)
+    shop.run(ms=1_000)
+    assert shop.hosted().parts.records.state.accepted
+    assert is_paid(shop.buy(shop.offer())) and not shop.about_sales()
+
+
+def test_our_own_commitment_binds_the_coins_until_its_htlc_is_claimed_six_blocks_deep():
+    shop = Seller(coin_sats=RESERVE_SATS + 50_000)
+    old, _ = shop.add_channel(), shop.add_channel(900_000)
+    shop.leave_unsettled(old, 100_000_000)
+    shop.channel_id = shop.ids[old]
+    shop.close(force=True)
+    shop.wait(lambda: shop.blocks.mempool)
+    shop.mine(6)  # without the claim, which is signed only now
+    shop.wait(lambda: shop.blocks.mempool)
+    assert isinstance(shop.offer(), Refused)
+    shop.mine(5)
+    shop.run(ms=1_000)
+    assert isinstance(shop.offer(), Refused)
+    shop.mine()
+    shop.run(ms=1_000)
+    assert is_paid(shop.buy(shop.offer()))
+
+
+def test_members_without_a_view_stop_sales_at_once_and_everybody_says_why():
+    shop = Seller()
+    shop.add_channel()
+    earlier = shop.offer(SMALL_MSAT)
+    shop.lose_backends("node1", "node2")
+    shop.run(ms=15_000)
+    assert isinstance(shop.offer(SMALL_MSAT), Refused)
+    assert shop.buy(earlier, ms=1_000) == FAILED
+    assert all("node1, node2" in text for text in (on_web(shop).findings[0].do, *shop.failures_told()))
+    assert faults(on_web(shop)) == [ReasonCode.SALES_STOPPED] and STOPPED in findings(shop)
+    totals = totals_of(shop.status(), shop.group.w)
+    assert (totals.receivable_msat, [each.code for each in totals.warnings]) == (0, ["no-view"])
+    assert shop.ask_news(AddInvoices((shop.new_invoice(SMALL_MSAT),))).may_fail
+    shop.regain_backends()
+    assert is_paid(shop.buy(earlier)) and not faults(on_web(shop))
+
+
+def test_a_payment_waits_for_members_that_have_only_just_lost_their_view():
+    shop = Seller()
+    shop.add_channel()
+    invoice = shop.offer()
+    shop.lose_backends(*shop.node_names)
+    result = shop.start_paying(invoice)
+    shop.run(ms=1_000)
+    shop.regain_backends()
+    assert is_paid(result())
+
+
+def test_a_member_that_stopped_a_moment_ago_is_missed_before_an_invoice_is_signed():
+    shop = Seller()
+    shop.add_channel()
+    shop.stop("node2")
+    shop.run(ms=1_100)
+    assert isinstance(shop.offer(), Refused) and "node2" in shop.about_sales()[0].do
+
+
+def test_only_a_receivers_health_fails_without_the_peer():
+    shop = Seller()
+    shop.add_channel()
+    shop.is_peer_up = False
+    shop.cut()
+    assert faults(on_web(shop)) == [ReasonCode.SALES_STOPPED]
+    assert not faults(replace(on_web(shop), is_receiver=False))
+
+
+def test_holds_that_end_in_failure_are_told_once(monkeypatch):
+    monkeypatch.setattr(receiving, "PARTS_WAIT_MS", 2_000)
+    shop = Seller()
+    side = shop.add_channel()
+    for _ in range(2):
+        result = shop.start_paying(shop.offer(), side, LARGE_MSAT // 2)
+        shop.wait(lambda result=result: result() == Code.MPP_TIMEOUT)
+    assert len(shop.failures_told()) == 1
+
+
+def test_no_stranger_or_app_gets_an_invoice_before_the_peer_has_sent_its_terms():
+    shop = Seller()
+    shop.add_channel(sends_terms=False)
+
+    def for_app():
+        new = shop.new_invoice(LARGE_MSAT)
+        return shop.ask_news(AddInvoices((new,), (new.lock.payment_hash,))).invoices[0]
+
+    assert for_app().refused.tag == "receive-nothing"
+    assert not shop.status().receivable.most_msat and len(shop.about_sales()) == 2
+    send_terms(shop)
+    assert for_app().invoice and not shop.about_sales()
+
+
+def test_the_advice_is_to_accept_a_channel_and_then_to_renew_it(monkeypatch):
+    monkeypatch.setattr(takings, "_HOUR_MS", 1_000)
+    shop = Seller()
+    assert "`assent channel accept`" in on_web(shop).findings[0].do
+    shop.add_channel()
+    assert is_paid(shop.buy(shop.offer(100_000_000))) and not on_web(shop).findings
+    assert is_paid(shop.buy(shop.offer(100_000_000)))
+    shop.run(ms=2_000)
+    shop.restart(HOST)
+    shop.wait(lambda: shop.status().receivable.most_msat)
+    [week] = on_web(shop).findings
+    assert (week.code, week.severity) == ("channel-sales-low", "warning")
+    assert "a week" in week.text and "`assent channel renew ID`" in week.do
+
+
+@pytest.mark.parametrize(("msat", "is_low"), [(700_000_000, False), (800_000_000, True)])
+def test_less_than_a_fifth_of_the_channel_is_a_warning_even_without_recent_sales(msat, is_low):
+    shop = Seller()
+    shop.add_channel()
+    assert is_paid(shop.be_paid(shop.invoice(msat))[0])
+    assert [it.code for it in on_web(shop).findings] == ["channel-sales-low"] * is_low
