@@ -47,9 +47,12 @@ def use(purse, *words, fails=0):
 
 
 def hints(purse):
-    """Return the hints of a new stored invoice, which must be those of an unstored one."""
-    texts = purse.cluster.invoice(5_000_000).invoice, sign(purse.cluster, msat=5_000_000)[0].text
-    [found] = {read_payable(text, "regtest").hints for text in texts}
+    """Return the hints of a new stored invoice. An unstored one has the same, and is refused without any."""
+    found = read_payable(purse.cluster.invoice(5_000_000).invoice, "regtest").hints
+    [public] = sign(purse.cluster, msat=5_000_000, has_terms=False)
+    assert (
+        read_payable(public.text, "regtest").hints == found if found else isinstance(public, assent.Refused)
+    )
     return found
 
 

@@ -212,6 +212,7 @@ def test_the_wallet_service_takes_nothing_from_it_and_it_has_no_addresses(unchan
 
 
 def is_answered(shop, seat):
+    shop.hosted().parts.members.is_call_open = lambda: False  # so that the answer comes in the same step
     body = ChannelPayload(encode(payments.PaymentRequest(payments.SignInvoices(()))))
     step = replies(
         shop, seat, Kind.CHANNEL_PAYMENTS, body, wallet_id=shop.wallet.wallet_id, session_id=fresh()

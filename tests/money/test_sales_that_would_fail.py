@@ -15,7 +15,7 @@ from worlds.unstored import MSAT, ROUTE, pay, sign
 from assent._client.channels.health import health_of, without_host
 from assent._client.channels.invoices.invoices import InvoiceWish, create_invoice, invoice_warnings
 from assent._client.channels.news_line import news_line
-from assent._client.channels.offer_replies import OfferDesk
+from assent._client.channels.offer_replies import OfferDesk, _Wish
 from assent._client.channels.sales import configured_sales
 from assent._client.channels.totals import totals_of
 from assent._client.settings.service_config import service_file
@@ -110,6 +110,39 @@ def test_a_payer_is_told_to_try_another_amount_only_if_that_can_help(purse, monk
             assert not any(map(str.isdigit, answer["reason"]))
         wall.error = large
         assert wall.check().status == 503
+
+
+def test_an_address_offers_the_rounded_room_and_tells_no_more_by_its_refusals():
+    with paywall() as wall:
+        terms = wall.request("GET", TIPS.partition("?")[0])
+        for wall.room, msat in (
+            (10**15, terms["maxSendable"]),
+            (0, terms["minSendable"]),
+            (2_999_999, 2_000_000),
+            (91_234_567, 50_000_000),
+        ):
+            assert wall.request("GET", TIPS.partition("?")[0])["maxSendable"] == msat
+        assert wall.request("GET", f"{TIPS}50000001")["code"] == "amount-too-large" and not wall.wishes
+        assert wall.request("GET", f"{TIPS}50000000").status == 200
+
+
+def test_the_service_keeps_the_room_and_looks_again_after_a_refusal(purse):
+    desk, cluster = OfferDesk(purse.datadir), purse.cluster
+    with purse.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+        worker = worker_for(client, wallet, line, desk)
+
+        def serve_until(is_done):
+            end_ms = cluster.now.monotonic_ms + 5_000  # the usual round takes 20 s
+            while not is_done():
+                assert cluster.now.monotonic_ms < end_ms
+                worker.step()
+                cluster.run(ms=100)
+
+        serve_until(lambda: desk.room_msat)
+        assert desk.room_msat == most_msat(cluster)
+        gone(cluster)
+        sign(cluster, ask=lambda asks: desk._wishes.add(_Wish(asks)) or cluster.ask_news(asks))
+        serve_until(lambda: desk.room_msat == 0)
 
 
 def test_the_web_server_is_warned_before_its_price_cannot_be_received(purse):

@@ -95,7 +95,7 @@ def test_a_payment_waits_for_members_that_have_only_just_lost_their_view():
     result = shop.start_paying(invoice)
     shop.run(ms=1_000)
     shop.regain_backends()
-    assert is_paid(result())
+    shop.wait(lambda: is_paid(result()), ms=3_000)
 
 
 def test_a_member_that_stopped_a_moment_ago_is_missed_before_an_invoice_is_signed():
@@ -133,7 +133,7 @@ def test_no_stranger_or_app_gets_an_invoice_before_the_peer_has_sent_its_terms()
         new = shop.new_invoice(LARGE_MSAT)
         return shop.ask_news(AddInvoices((new,), (new.lock.payment_hash,))).invoices[0]
 
-    assert for_app().refused.tag == "receive-nothing"
+    assert for_app().refused.tag == "receive-nothing" and isinstance(shop.offer(), Refused)
     assert not shop.status().receivable.most_msat and len(shop.about_sales()) == 2
     send_terms(shop)
     assert for_app().invoice and not shop.about_sales()

@@ -16,6 +16,7 @@ LONG = {
     "ASSENT_COMPANY_HISTORIES": "300",
     "ASSENT_CHANNEL_KILLS": "10",  # kills in each stage with lnd; `all` is about 750, and `all:2/8` an eighth of them
     "ASSENT_CHANNEL_RECONNECTIONS": "1000",  # by lnd
+    "ASSENT_SELLER_SEEDS": "1-100",  # a seller's faults
     "ASSENT_CHANNEL_SEEDS": "1-200",  # simulated channels
     "ASSENT_COMPOSE": "1",  # the commands of the Compose file
     "ASSENT_CRASH_MATRIX": "full",  # a kill of every process at every moment

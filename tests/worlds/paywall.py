@@ -50,6 +50,10 @@ class Paywall(ApiClient):
         super().__init__(port)
         self.wishes, self.logged, self.error, self.hangs = [], [], None, False
         self.paid, self.lookups = {}, 0
+        self.room = None
+
+    def room_msat(self):
+        return self.room
 
     async def issue(self, wish):
         self.wishes.append(wish)

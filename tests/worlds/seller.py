@@ -71,7 +71,7 @@ class Seller(Cluster):
 
     def offer(self, msat=LARGE_MSAT):
         """Return a public route's invoice, or the error."""
-        return sign(self, msat=msat)[0]
+        return sign(self, msat=msat, has_terms=False)[0]
 
     def start_paying(self, invoice, side=None, *parts_msat):
         """Pay as a stranger does, by the first hint. Return a function for the result, which is None meanwhile."""

@@ -12,6 +12,7 @@ from worlds.homely import Home
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.payments import AskQuote, InvoiceNews, News, PaymentRequest, Quote
+from cluster.features.channels.protocol.receivable import Shortfall
 from cluster.features.channels.protocol.requests import HostedChannel, Status
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.channel_results import ChannelPhase
@@ -92,6 +93,11 @@ class ScriptedHost:
             return news
         if isinstance(asks, AskQuote):
             return replace(news, quote=Quote(1_002, 1, 144))
+        if asks.must_be_payable and len(self.status.awake) < 3:
+            refused = Refused(Shortfall.NOTHING, "too few members are awake")
+            return replace(
+                news, invoices=tuple(InvoiceNews(it, refused=refused) for it in asks.must_be_payable)
+            )
         terms = [
             InvoiceTerms(new.lock.msat, new.lock.payment_hash, bytes(32), new.made_s, new.life_s, new.note)
             for new in asks.invoices

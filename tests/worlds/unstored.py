@@ -12,16 +12,14 @@ ROUTE, MSAT = "l402:/articles/", 21_000
 FAILED = Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS
 
 
-def sign(cluster, count=1, msat=MSAT, route=ROUTE, ask=None, **terms):
-    """Return each invoice, or its error."""
+def sign(cluster, count=1, msat=MSAT, route=ROUTE, ask=None, *, has_terms=True, **terms):
+    """Return each invoice, or its error. With `has_terms`, a peer that has sent no forwarding terms first does."""
     if (context := cluster.hosted().parts.context).own_key is None:
         context.own_key = cluster.node_key  # only `Hosts` gives it, as a process does
-    if (
-        cluster.connection
-        and cluster.channel_id
-        and not any(map(cluster.hosted().money.hints.forwarding, cluster.hosted().parts.channels))
-    ):
-        send_terms(cluster)  # as lnd does once the channel is ready
+    hosted = cluster.hosted()
+    is_unhinted = hosted.parts.channels and not any(map(hosted.money.hints.forwarding, hosted.parts.channels))
+    if has_terms and is_unhinted and cluster.connection:
+        send_terms(cluster, height=[*hosted.parts.channels.values()][-1].note.view.funding_height)
     keys = SimpleNamespace(identity=lambda: cluster.seats["client"].identity)
     with patch("time.time", lambda: cluster.now_s):
         return sign_unstored(

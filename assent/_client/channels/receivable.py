@@ -18,7 +18,7 @@ from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWar
 if TYPE_CHECKING:
     from cluster.features.channels.protocol.receivable import Shortfall
 
-__all__ = ["has_recent_warnings", "largest_tip_msat", "shortfall_error", "theft_warning", "warnings_for"]
+__all__ = ["has_recent_warnings", "shortfall_error", "theft_warning", "warnings_for"]
 
 _RECENT_MS = 20_000
 
@@ -60,14 +60,6 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
     if lacking is Shortfall.TOO_SMALL:
         return below_minimum(min(least for least, _ in totals.ranges_msat if least > amount_msat)), *warnings
     return warnings
-
-
-def largest_tip_msat(least_msat: int, most_msat: int, room_msat: int | None) -> int:
-    """Return an address's `maxSendable`. The room is rounded down to 1, 2 or 5 times a power of ten, to hide it."""
-    if room_msat is None or room_msat >= most_msat:
-        return most_msat
-    power: int = 10 ** (len(str(room_msat)) - 1)
-    return max([least_msat, *(step * power for step in (1, 2, 5) if step * power <= room_msat)])
 
 
 def shortfall_error(lacking: Shortfall) -> Refused:

@@ -12,6 +12,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, RedirectResponse, Response
 
 from assent._client.channels.invoices.unstored import UnstoredWish
+from assent._client.channels.receivable import shortfall_error
 from assent._client.settings.public_config import OwnAddress, PublicConfig
 from assent.http.public.checkout import Checkout
 from assent.http.public.pages import POLL_HEADER, Pages, TipForm, is_browser, unpaid_reply
@@ -58,11 +59,19 @@ class Address:
             return unpaid_reply(has_ticket=True)
         return await self._page(request) if is_browser(request) else self._terms()
 
+    def _most_sats(self) -> int:
+        """Return the largest tip. The room is rounded down to 1, 2 or 5 times a power of ten, to hide the balance."""
+        own, room_msat = self._own, self._checkout.room_msat()
+        if room_msat is None or (room_sats := room_msat // 1000) >= own.max_sats:
+            return own.max_sats
+        power: int = 10 ** (len(str(room_sats)) - 1)
+        return max([own.min_sats, *(step * power for step in (1, 2, 5) if step * power <= room_sats)])
+
     def _terms(self) -> Response:
         terms = {
             "tag": "payRequest",
             "minSendable": 1000 * self._own.min_sats,
-            "maxSendable": 1000 * self._own.max_sats,
+            "maxSendable": 1000 * self._most_sats(),
             "metadata": self._metadata,
             "callback": self._callback,
             "commentAllowed": MAX_COMMENT_CHARS,
@@ -91,7 +100,7 @@ class Address:
             description=self._own.description,
             lnurl=bolt11.encode("lnurl", "", self._callback.encode()),
             least_sats=self._own.min_sats,
-            most_sats=self._own.max_sats,
+            most_sats=self._most_sats(),
             sats=request.query_params.get("sats", ""),
             comment=request.query_params.get("comment", ""),
             problem=problem,
@@ -117,6 +126,8 @@ class Address:
                 f"give one amount from {least_msat // unit_msat:,} to {most_msat // unit_msat:,} {unit}",
                 code="invalid-amount",
             )
+        if self._checkout.room_msat() and msat > 1000 * self._most_sats():
+            raise shortfall_error(Shortfall.TOO_LARGE)  # the host's answers would give the balance away
         hashed = sha256(self._metadata.encode()).digest()
         wish = UnstoredWish(msat, self._own.route, "", hashed, _comment(request))
         choices = {Shortfall.TOO_LARGE: msat > least_msat, Shortfall.TOO_SMALL: msat < most_msat}

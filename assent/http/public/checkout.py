@@ -33,6 +33,9 @@ class Seller(Protocol):
     async def preimages(self, hashes: Sequence[bytes]) -> Mapping[bytes, bytes]:
         """Return, by hash, the preimages of those invoices that are booked as paid."""
 
+    def room_msat(self) -> int | None:
+        """Return the largest payment that could lately be received, or None if that is unknown."""
+
 
 class Checkout:
     """Serves all public routes on one event loop."""
@@ -40,6 +43,7 @@ class Checkout:
     def __init__(self, progress: Progress, seller: Seller, invoices_per_second: int) -> None:
         self._progress = progress
         self._seller = seller
+        self.room_msat = seller.room_msat
         self._invoices = FairLimit(invoices_per_second)
         self._lookups = FairLimit(_LOOKUPS_PER_INVOICE * invoices_per_second)
         self._log_at_s = 0.0

@@ -23,6 +23,7 @@ from assent.http.threads import stop_threads
 from assent.http.unstored_intake import UnstoredIntake
 from assent.http.wallets import WalletThread
 from chain.connector import join_address
+from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import raise_descriptors
 from cluster.process.party import opened
@@ -109,6 +110,12 @@ class _Seller:
 
     async def preimages(self, hashes: Sequence[bytes]) -> Mapping[bytes, bytes]:
         return await self._wallets.run_on(self._intake().wallet_id, partial(_preimages, hashes))
+
+    def room_msat(self) -> int | None:
+        try:
+            return self._intake().room_msat()
+        except ClusterError:
+            return None
 
     def close(self) -> None:
         self._wallets.close()
