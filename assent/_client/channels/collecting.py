@@ -24,7 +24,6 @@ from assent._client.channels.renewal.renewing import Renewal, renew_channel
 from assent._client.channels.showing import list_channels
 from assent._client.channels.successors.plans import PlanFile
 from assent._client.payees.knowing import wallets_of
-from assent._client.paying import pay_order
 from assent._client.payment_state.channel_accounts import held_in_channels_sats
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN
 from assent._client.payments.commands.command import PaymentCommand
@@ -34,6 +33,7 @@ from assent._client.payments.drafting.coins import classify
 from assent._client.payments.driving import waiting
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order, output_of
+from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import UsageError, Waiting
@@ -83,13 +83,14 @@ def collect(command: PaymentCommand, asked: Collecting) -> Collected:
         for channel_id, way in ways.items():
             _empty(command, channel_id, way, to, asked.fee)
         command.confirm = None  # the user has agreed to the move, and need not stay for the blocks
-        _wait_until_final(command, list(ways))
+        channels = _wait_until_final(command, list(ways))
     order, is_open = _order(wallet, to, asked)
     free_sats = sum(
         held.coin.amount_sats for held in classify(wallet, wallet.ledger.state()).available.values()
     )
-    payment = pay_order(command, order).payment if is_open or free_sats > 2 * DUST_SATS else None
-    return _result(command, to, payment)
+    payment = _move(command, order) if is_open or free_sats > 2 * DUST_SATS else None
+    reserve_sats = classify(wallet, wallet.ledger.state()).exit_reserve_sats
+    return Collected(to, payment, reserve_sats, held_in_channels_sats(wallet.ledger), _with_balance(channels))
 
 
 def _savings_name(wallet: SyncedWallet) -> str:
@@ -188,19 +189,20 @@ def _empty(command: PaymentCommand, channel_id: str, way: Way, to: str, fee: Fee
         close_channel(command.unlock(), command.wallet, closing)
 
 
-def _wait_until_final(command: PaymentCommand, channel_ids: Sequence[str]) -> None:
-    """Wait until these channels need no reserve. Until then, the coin with their balance may have to serve as one."""
+def _wait_until_final(command: PaymentCommand, channel_ids: Sequence[str]) -> Sequence[Channel]:
+    """Return all channels once these need no reserve. Until then, the coin with their balance may serve as one."""
     while True:
+        channels = _channels(command)
         closing = [
             channel
-            for channel in _channels(command)
+            for channel in channels
             if channel.id in channel_ids
             and channel.phase not in {ChannelPhase.CLOSED, ChannelPhase.FAILED}
             and channel.closing_confirmations < FINAL_DEPTH
         ]
         command.wallet.sync()
         if not closing:
-            return
+            return channels
         if (left_s := command.deadline - time.monotonic()) <= 0:
             name = short_id(closing[0])
             raise Waiting(
@@ -211,8 +213,7 @@ def _wait_until_final(command: PaymentCommand, channel_ids: Sequence[str]) -> No
         time.sleep(min(left_s, waiting.LOOK_EVERY_S))
 
 
-def _result(command: PaymentCommand, to: str, payment: PaymentInfo | None) -> Collected:
-    wallet = command.wallet
-    channels = _with_balance(_channels(command))
-    reserve_sats = classify(wallet, wallet.ledger.state()).exit_reserve_sats
-    return Collected(to, payment, reserve_sats, held_in_channels_sats(wallet.ledger), channels)
+def _move(command: PaymentCommand, order: Order) -> PaymentInfo:
+    planner = PaymentPlanner(command.wallet, order)
+    command.prepare(planner)
+    return command.settle(command.instruct(planner)).payment
