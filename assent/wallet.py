@@ -74,9 +74,7 @@ from assent._orders import (
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
-from cluster.errors import UsageError
 from cluster.process.party import opened
-from cluster.protocol.inputs.destinations import check_has_amount
 from cluster.protocol.inputs.sources import names_source, read_source
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.payments import PaymentKind
@@ -478,7 +476,8 @@ class Wallet(WalletAccess):
         """Pay a Lightning invoice through this wallet's channels if they can, and otherwise by a swap.
 
         `invoice` may also be an offer, a Lightning address, an LNURL or a link with one. Those take `amount_msat`,
-        unless the offer or the link fixes it. An offer needs a channel.
+        unless the offer or the link fixes it, and so does an invoice without an amount. That and an offer need a
+        channel.
 
         `via` allows only one way, as do a cap on the routing fee and the URL of a swap `provider`. A swap takes at
         least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.
@@ -501,17 +500,16 @@ class Wallet(WalletAccess):
                 source = read_source(invoice, network)
                 order = sourced_order(command, order, source, amount_msat, via=way, max_fee_msat=max_fee_msat)
             else:
-                command.bill, order = invoice_bill(order, invoice, network), order.with_link(invoice, network)
+                command.bill = invoice_bill(order, invoice, network, amount_msat)
+                order = order.with_link(invoice, network, amount_msat)
             parsed = order.invoice or parse_invoice(invoice, network)
-            if not order.invoice and amount_msat not in (None, parsed.amount_msat):
-                check_has_amount(parsed)
-                raise UsageError(
-                    f"the invoice is for {parsed.amount_msat:_}msat; leave out amount_msat",
-                    code="amounts-differ",
-                )
             check_address_half(command, order)
             if is_channel_wallet(self._wallet.charter) or way is Via.CHANNEL:
-                by_channel = order if order.invoice else channel_order(order, invoice, network, max_fee_msat)
+                by_channel = (
+                    order
+                    if order.invoice
+                    else channel_order(order, invoice, network, max_fee_msat, amount_msat)
+                )
                 if name := paying_wallet(command, by_channel, is_named=True, via=way):
                     with on_wallet(command, name, key=key) as holder:
                         return channel_receipt_of(pay_by_channel(holder, by_channel))

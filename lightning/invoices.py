@@ -12,7 +12,13 @@ from lightning.node_key import NodeKey
 from lightning.values import U16, U32, Bytes33, Value
 from taproot import bolt11
 from taproot.blinded_paths import BlindedPath, read_paths
-from taproot.invoices import BLINDED_FEATURES, NotProven, first_field, lacking_feature, read_fields
+from taproot.invoices import (
+    BLINDED_FEATURES,
+    first_field,
+    lacking_feature,
+    read_fields,
+    with_amount,
+)
 from taproot.offer_invoices import INVALID, PAY_FEATURES, PAY_PATHS, PAY_TERMS
 from taproot.offers import fields_of, refused_as, requires
 from taproot.spend import Invoice, Network
@@ -105,11 +111,10 @@ class InvoiceTerms(Struct, frozen=True):
     """False if a payer that ignores `metadata` can pay all the same."""
 
 
-def read_payable(text: str, network: str) -> Payable:
+def read_payable(text: str, network: str, msat: int | None = None) -> Payable:
     """Parse an invoice, expired or not. Raise NotProven if it is invalid, or channels cannot pay it."""
     invoice, fields = read_fields(text, Network(network))
-    if not invoice.amount_msat:
-        raise NotProven("invoice-amount", "the invoice names no amount; ask for one that does")
+    invoice = with_amount(invoice, msat)
     if invoice.offer_id:
         return _payable_of_offer(invoice)
     features = bolt11.number_of(first_field(fields, "9") or "") & ~(BLINDED_FEATURES * invoice.is_blinded)

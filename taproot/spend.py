@@ -77,6 +77,7 @@ class Invoice(Struct, frozen=True):
 
     `words` is its unverified description. `amount_sats` is rounded up, and is 0 if the invoice has no amount.
     If it `is_blinded`, its paths hide the node, and `payee` need not be a node's key. `issuer` is an unverified name.
+    With `is_amount_chosen`, the invoice has no amount, and both amounts are the payer's.
     """
 
     text: str
@@ -91,6 +92,7 @@ class Invoice(Struct, frozen=True):
     offer_id: bytes = b""
     is_blinded: bool = False
     issuer: str = ""
+    is_amount_chosen: bool = False
 
     @property
     def policy_payee(self) -> bytes:

@@ -53,7 +53,7 @@ _HINTS = {
 def with_hint(error: ClusterError) -> str:
     """Return the error's message, followed by the hint for its code if there is one."""
     hint = _QUEUE if error.facts.get("can_queue") else _HINTS.get(error.code)
-    if hint == _SWAP and error.facts.keys() & {"is_blinded", "is_loop_out", "loop_out"}:
+    if hint == _SWAP and error.facts.keys() & {"is_blinded", "is_amount_chosen", "is_loop_out", "loop_out"}:
         hint = None
     if hint == _FEE:
         hint = _FEE.replace("--fee", str(error.facts.get("fee_option", "--fee")))

@@ -199,9 +199,9 @@ def pay(call: Call, **given: Any) -> None:
     PAYEE is an address, a bitcoin: URI, a name from `assent label` or `assent policy allow`, or another of your
     wallets, also as wallet:NAME. AMOUNT needs its unit, BTC or sat.
 
-    Give a Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and
-    otherwise by a swap. So is a Lightning address or an LNURL, but an offer (lno1...) needs a channel. These three take
-    an AMOUNT, unless the payee fixes it.
+    A Lightning invoice, a Lightning address or an LNURL is paid through a channel if one can pay it, and otherwise by a
+    swap. An offer (lno1...) needs a channel, and so does an invoice without an amount. Give each alone, with an AMOUNT
+    unless the payee fixes it.
 
     Each node checks the payment against its own policy. At a terminal, the command asks for this node's approval if
     that is needed, but not with --yes or --json. The payment goes on after the command ends, as long as `assent run`
@@ -283,9 +283,11 @@ def _read_bill(call: Call, command: PaymentCommand, order: Order, given: _Typed)
             and was_payee_name(command.wallet.book, name, asked.source.id)
         ):
             raise unclear_name(name, "was the name of a Bitcoin address in an earlier payment")
-        order = order.with_link(typed[0], network) if asked.invoice else order.paying(asked.payees)
+        order = (
+            order.with_link(typed[0], network, asked.msat) if asked.invoice else order.paying(asked.payees)
+        )
     order = with_link_note(call.output, order, asked, typed)
-    command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
+    command.bill = invoice_bill(order, asked.invoice, network, asked.msat) if asked.invoice else order
     command.has_rows = has_file
     return asked, order
 

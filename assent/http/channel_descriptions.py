@@ -161,7 +161,7 @@ CHANNEL_SCHEMAS = {
         "": "A Lightning invoice, offer or address to pay.",
         "key": "Your own name for the payment: printable characters. The same key with the same `invoice` and amount "
         "returns the same payment.",
-        "invoice": "A BOLT 11 invoice with an amount, an offer, a Lightning address, an LNURL, or a `bitcoin:` link "
+        "invoice": "A BOLT 11 invoice, an offer, a Lightning address, an LNURL, or a `bitcoin:` link "
         "with one of them.",
         "amount_msat": "What the payee gets. Needed unless `invoice` names the amount, which it must then equal.",
         "note": "Shown to the approvers, marked as unverified.",

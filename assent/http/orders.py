@@ -6,7 +6,6 @@ import os
 from collections.abc import Sequence
 from dataclasses import replace
 
-from assent._client.channels.payments.intake import invoice_of
 from assent._client.channels.payments.orders import channel_order
 from assent._client.parsing.link_texts import link_note
 from assent._client.parsing.payees import Payee, listed_payees
@@ -42,10 +41,8 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
 def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaymentRequest) -> Order:
     """Return the order to pay an invoice through channels. Raise UsageError if the invoice is invalid."""
     network = wallet.book.wallet.network
-    order = channel_order(keyed_order(token, request), request.invoice, network, request.max_fee_msat)
-    if request.amount_msat not in (None, msat := invoice_of(order).amount_msat):
-        raise UsageError(f"the invoice is for {msat:,} msat; leave out `amount_msat`", code="amounts-differ")
-    return order
+    order = keyed_order(token, request)
+    return channel_order(order, request.invoice, network, request.max_fee_msat, request.amount_msat)
 
 
 def keyed_order(token: TokenRecord, request: InvoicePaymentRequest) -> Order:

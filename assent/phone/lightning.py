@@ -128,7 +128,8 @@ class DeviceLightning:
             return payloads.LightningShown(tuple(shown))
         if isinstance(wish, payloads.QuoteInvoice):
             with self._opened(name) as (_, wallet):
-                order = channel_order(Order(PaymentKind.INVOICE), wish.invoice, wallet.book.wallet.network)
+                network = wallet.book.wallet.network
+            order = channel_order(Order(PaymentKind.INVOICE), wish.invoice, network, msat=wish.amount_msat)
             return self._quote(name, order)
         if isinstance(wish, payloads.QuoteSource):
             return payloads.SourceQuoted(self._quote_source(name, wish))
@@ -244,7 +245,8 @@ class DeviceLightning:
             if isinstance(wish, payloads.PaySource):
                 order = confirmed_order(wallet, order, wish, texts)
             else:
-                order = channel_order(order, wish.invoice, wallet.book.wallet.network, wish.max_fee_msat)
+                network = wallet.book.wallet.network
+                order = channel_order(order, wish.invoice, network, wish.max_fee_msat, wish.amount_msat)
         except ClusterError as error:
             return failed(error)
         [result] = accept(

@@ -74,6 +74,7 @@ def channel_payment_of(spend: Spend) -> InvoiceOrdered | None:
         invoice.payee.hex() if invoice.is_blinded else "",
         invoice.issuer,
         invoice.is_blinded,
+        invoice.is_amount_chosen,
     )
 
 

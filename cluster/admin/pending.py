@@ -42,6 +42,7 @@ class InvoiceOrdered(Struct, frozen=True, omit_defaults=True):
     signer: str = ""
     issuer: str = ""
     is_blinded: bool = False
+    is_amount_chosen: bool = False
 
 
 class ProofShown(Struct, frozen=True):

@@ -50,6 +50,11 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = (), present: Present = U
         return (
             f"pay {msats(invoice.amount_msat)} to {place(spend.outputs[0])}",
             "  a Lightning invoice, paid through this wallet's channels",
+            *(
+                ["  the invoice has no amount; the requester chose this one"]
+                if invoice.is_amount_chosen
+                else []
+            ),
             *_payee_lines(invoice),
             *(
                 [f"  a loop out; NOT PROVEN: that {sats(payment.loop.owed_sats)} comes back on chain"]

@@ -197,6 +197,12 @@ def test_a_failed_edge_is_avoided_in_the_next_attempt(net):
     net.world.budgets_reach(booked + booked_sats(700_003, fee_of(700_003)))
 
 
+def test_an_invoice_without_an_amount_gets_the_payers(net):
+    before, bill = net.accounts(), net.bill(0)
+    assert net.world.pay(bill, "700sat").need()["preimage"] == preimage_at(net.shop, bill)
+    net.moved(before, shop_msat=700_000, fee_msat=fee_of(700_000))
+
+
 def test_a_hundred_payments_each_way_over_two_hops_are_right_to_the_millisatoshi(net):
     before, booked, earlier = net.accounts(), net.world.budgets_sats()[0], len(net.forwards())
     sendable_msat, fees = net.world.listing()["sendable_msat"], list(map(fee_of, AMOUNTS_MSAT))

@@ -97,6 +97,10 @@ def test_a_token_queues_an_invoice_once_for_its_key_and_only_with_its_scope(pock
             other = of_channels(api.client(*terms.pop("scopes", ()), **terms))
             assert other.post("invoice-payments", body).status == status
         assert len(client.get("payments")["payments"]) == 1
+        tip = {"key": "tip", "invoice": swaps.invoice(int(time.time()), 0, "tip", features=1 << 8 | 1 << 14)}
+        tipped = client.post("invoice-payments", tip | {"amount_msat": 1_001})
+        assert tipped["payment"]["channel"]["amount_msat"] == 1_001
+        assert client.post("invoice-payments", tip | {"amount_msat": 1_002}).status == 409
         for payment_hash, count in ((read_invoice(body["invoice"]).payment_hash, 1), (bytes(32), 0)):
             assert len(client.get("payments", payment_hash=payment_hash.hex())["payments"]) == count
         assert (
@@ -229,7 +233,7 @@ def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
         assert (listed["payments"][0]["id"], listed["invoices"][0]["hash"]) == (paid["payment"], made["hash"])
         unknown = page("cancel-invoice", wallet="vault", holder="channels", hash="ab" * 32)
         assert unknown["code"] == "unknown-invoice"
-    wish = PayQuoted("channels", bytes(16), an_invoice(), 0, "")
+    wish = PayQuoted("channels", bytes(16), an_invoice(), 0, "", None)
     assert needs_owner(wish)
     with raises_code(assent.UsageError, "unknown-verb"):
         answer_dashboard(pocket.datadir, home.world.keys["client"], "vault", encode((wish,)).hex())
@@ -257,7 +261,7 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
         counter(CancelInvoice("channels", "ab" * 32), "tess")
 
     def order(invoice):
-        return PayQuoted("channels", counter(QuoteInvoice(invoice)).token, invoice, 5_000, "")
+        return PayQuoted("channels", counter(QuoteInvoice(invoice)).token, invoice, 5_000, "", None)
 
     sent, held_back = order(an_invoice()), order(an_invoice())
     payment = counter(sent).payment
@@ -284,7 +288,9 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
         paid = app.act("pay", spend=app.act("quote-invoice", **form)["spend"], proven=True)
         assert app.act("channel-payment", wallet="vault", **paid)["address"] == server.address
         assert app.act("quote-invoice", **form)["earlier"]["id"] == paid["payment"]
-    assert needs_owner(PaySource("channels", bytes(16), text, 0, "", QuoteSource(server.address, None, None)))
+    assert needs_owner(
+        PaySource("channels", bytes(16), text, 0, "", None, QuoteSource(server.address, None, None))
+    )
 
 
 def test_a_device_does_not_believe_a_first_device_that_swaps_an_invoice(home):

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from worlds import offers
 from worlds.nested import fresh, number, scalar
 
+import taproot
 from lightning.gossip.graph import Edge
 from lightning.invoices import InvoiceTerms, PayPath, read_payable, write_invoice
 from lightning.node_key import NodeKey
@@ -72,6 +73,17 @@ class Network:
         )
         self.invoices[terms.payment_hash] = key.node_id, terms, preimage
         return write_invoice(key, self.chain, terms), preimage
+
+    def invoice_without_amount(self, now_s, features=1 << 8 | 1 << 14 | 1 << 17):
+        """Return an invoice of the first node that takes any amount, and its payment hash."""
+        preimage, key = fresh(), self.keys[self.first.node_id]
+        terms = InvoiceTerms(0, sha256(preimage).digest(), fresh(), now_s, 3_600)
+        self.invoices[terms.payment_hash] = key.node_id, terms, preimage
+        fields = [("p", terms.payment_hash), ("s", terms.secret), ("d", b"tip")]
+        words = [(letter, bolt11.bytes_words(value)) for letter, value in fields]
+        words += [("c", bolt11.number_words(FINAL_DELTA)), ("9", bolt11.number_words(features))]
+        prefix, words = bolt11.unsigned(taproot.Network(self.chain), 0, now_s, words)
+        return bolt11.encode(prefix, words, key.sign(bolt11.digest_of(prefix, words))), terms.payment_hash
 
     def pay_path(self, *edges, first=None, **terms):
         """Return a blinded path along edges. Without any it has only `first`, by default the first node."""

@@ -107,10 +107,13 @@ class Payers(channel_members.World):
         ahead=128,
         sender="client",
         loop=None,
+        msat=None,
         **more,
     ):
         invoice = invoice or self.invoice(round(1000 * sats))
-        content = write_order(PaymentOrder(invoice, cap, last_block, self.state.height + ahead, loop))
+        content = write_order(
+            PaymentOrder(invoice, cap, last_block, self.state.height + ahead, loop, msat=msat)
+        )
         body = Request(content, "", fresh(), **more)
         subject = describe(self.wallet, body, self.nodes.seats[sender].identity.public)
         ids = {"wallet_id": self.wallet_id, "request_id": subject.request_id}

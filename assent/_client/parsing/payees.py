@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import accumulate
 from pathlib import Path
@@ -17,10 +16,9 @@ from cluster.io.settings.user_files import unwrapped
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import (
     Destination,
-    check_has_amount,
+    invoice_to_pay,
     looks_like_payee,
     names_invoice,
-    parse_invoice,
     payee_name,
 )
 from cluster.protocol.inputs.likeness import name_looks
@@ -64,7 +62,10 @@ class Payee:
 
 @dataclass(frozen=True, slots=True)
 class PayeeList:
-    """What a user asked to pay: on-chain payees, a Lightning invoice, or `msat` to a `source`, with warnings."""
+    """What a user asked to pay: on-chain payees, a Lightning invoice or a `source`, with warnings.
+
+    `msat` is the amount for a source, or for an invoice without one.
+    """
 
     payees: tuple[Payee, ...] = ()
     invoice: str = ""
@@ -107,14 +108,17 @@ def read_payees(
         msat = 1000 * amount_sats(" ".join(arguments[1:]), "payee 1") if arguments[1:] else None
         return PayeeList(source=read_source(arguments[0], network), msat=msat)
     if prefer_invoice or any(map(names_invoice, arguments)):
-        if len(arguments) != 1 or batch or everything:
-            for invoice in _invoices_in(arguments, network):
-                check_has_amount(invoice)  # the advice below would not help such an invoice
+        is_first = bool(arguments) and (
+            names_invoice(arguments[0]) or is_link(arguments[0]) or not arguments[1:]
+        )
+        if not is_first or batch or everything or len(arguments) > 1 + _amount_length(arguments[1:], labels):
             raise UsageError(
-                "give a Lightning invoice alone, without an amount, another payee, --batch or --all",
+                "give a Lightning invoice without another payee, --batch or --all, and an amount only if it has none",
                 code="invoice-not-alone",
             )
-        return PayeeList(invoice=parse_invoice(arguments[0], network).text)
+        msat = 1000 * amount_sats(" ".join(arguments[1:]), "payee 1") if arguments[1:] else None
+        invoice = invoice_to_pay(arguments[0], network, msat)
+        return PayeeList(invoice=invoice.text, msat=invoice.amount_msat if invoice.is_amount_chosen else None)
     listed, warnings = _listed_entries(batch, network) if batch else ([], [])
     entries = _with_wallets([*_typed_entries(arguments, network, labels, wallets), *listed], wallets)
     payees = _checked(entries, labels, everything=everything)
@@ -124,12 +128,6 @@ def read_payees(
     ]
     places = {(entry.script, entry.sats or 0): entry.where for entry in reversed(entries)}
     return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)), places=places)
-
-
-def _invoices_in(arguments: Sequence[str], network: Network) -> Iterator[Invoice]:
-    for text in arguments:
-        with suppress(UsageError):
-            yield parse_invoice(text, network)
 
 
 def _means_source(

@@ -11,7 +11,7 @@ from assent._client.payment_state.model import LONG_LIFE_MS, fingerprint
 from assent._client.payment_state.sources import SourceBill
 from assent._client.payments.fees import Fee
 from cluster.errors import UsageError
-from cluster.protocol.inputs.destinations import parse_invoice, read_destination
+from cluster.protocol.inputs.destinations import invoice_to_pay, read_destination
 from cluster.protocol.inputs.sources import Source, linked_source
 from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
 from cluster.protocol.records.log import Body
@@ -208,15 +208,16 @@ class Order:
         """Return the order for the address or the invoice of a link that may also have a source."""
         return replace(self, source=SourceBill(source.id, msat, source.script)) if source and msat else self
 
-    def with_link(self, text: str, network: Network) -> Order:
+    def with_link(self, text: str, network: Network, msat: int | None = None) -> Order:
         """Return the order for the invoice in `text`, with the other half if that is a link with a valid address."""
         order = self
         with suppress(UsageError):
             if (source := linked_source(text, network)) is not None:
-                order = self.beside(source, parse_invoice(text, network).amount_msat)
+                order = self.beside(source, invoice_to_pay(text, network, msat).amount_msat)
             place = read_destination(text, network, "the link")
             if place.invoice is not None:
-                return replace(order, links=(Link(place.script, place.invoice.amount_sats, place.invoice),))
+                invoice = invoice_to_pay(text, network, msat)
+                return replace(order, links=(Link(place.script, invoice.amount_sats, invoice),))
         return order
 
     def bill_records(self, payment: PaymentRecord) -> list[Body]:

@@ -114,7 +114,8 @@ class RelayedCommand:
 
         Only the first device says which request is this payment's, and a thief there could name any.
         """
-        paid = request.txid if request.channel_payment is None else request.channel_payment.payment_hash
+        ordered = request.channel_payment
+        paid = request.txid if ordered is None else f"{ordered.payment_hash}:{ordered.amount_msat}"
         return paid == self._confirmed != ""
 
     def preview(self, order: Order) -> Preview:
@@ -147,7 +148,9 @@ class RelayedCommand:
     def follow(self, payment_id: str, confirmed: Invoice | None = None) -> PaymentResult:
         """Wait for a repeated payment, or for that of an invoice which was just confirmed."""
         self.may_be_stored, self._was_broadcast = True, confirmed is None
-        self._confirmed = "" if confirmed is None else confirmed.payment_hash.hex()
+        self._confirmed = (
+            "" if confirmed is None else f"{confirmed.payment_hash.hex()}:{confirmed.amount_msat}"
+        )
         return self._follow(GetStanding(payment_id, Role.PAY, ""), confirmed)
 
     def confirm[Wanted: Result](self, wish: Wish, kind: type[Wanted]) -> Wanted:

@@ -25,7 +25,7 @@ from taproot import (
     WalletPath,
 )
 from taproot.framing import Cursor, Frame, Map, read_frame
-from taproot.invoices import NotProven, read_invoice
+from taproot.invoices import NotProven, read_invoice, with_amount
 from taproot.reading import TAPROOT_SIGNATURES, double_sha256, read_document
 from taproot.scripts import describe_script
 from taproot.spend import ChannelPayment, spend_of_claim, spend_of_payment
@@ -52,7 +52,7 @@ def outline_of(content: bytes, network: Network, keys: PublicWallet | None, path
         return spend_of_claim(read_claim(content), network)
     if is_order(content):
         order = read_order(content)
-        invoice = read_invoice(order.invoice, network)
+        invoice = with_amount(read_invoice(order.invoice, network), order.msat)
         terms = order.max_fee_msat, order.last_block, order.last_height, order.loop
         return spend_of_payment(ChannelPayment(invoice, *terms))
     frame = read_frame(content)

@@ -126,8 +126,10 @@ def pay_over_lightning(
         )
     check_address_half(command, order)
     if via is Via.CHANNEL or (via is None and has_channel_wallet(command.wallet)):
-        ordered = order if order.invoice else channel_order(order, asked.invoice, network, cap_msat)
-        with _noting_blinded(ordered):
+        ordered = (
+            order if order.invoice else channel_order(order, asked.invoice, network, cap_msat, asked.msat)
+        )
+        with _advising_no_swap(ordered):
             if name := paying_wallet(command, ordered, is_named=is_named, via=via):
                 with on_wallet(command, name, key=order.key) as moved:
                     _by_channel(call, moved, ordered, dry_run=dry_run)
@@ -154,13 +156,15 @@ def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: b
 
 
 @contextmanager
-def _noting_blinded(order: Order) -> Iterator[None]:
-    """Keep an error from advising a swap, which takes no blinded invoice."""
+def _advising_no_swap(order: Order) -> Iterator[None]:
+    """Keep an error from advising a swap, which takes no invoice that is blinded or has no amount."""
     try:
         yield
     except ClusterError as error:
         if order.invoice and order.invoice.is_blinded:
             error.facts = {**error.facts, "is_blinded": True}
+        if order.invoice and order.invoice.is_amount_chosen:
+            error.facts = {**error.facts, "is_amount_chosen": True}
         raise
 
 

@@ -18,7 +18,7 @@ from assent._client.addresses.payee_names import (
     with_learned_names,
 )
 from assent._client.channels.payments.choosing import ChannelQuote, Via
-from assent._client.channels.payments.relayed import pay_by_channels
+from assent._client.channels.payments.relayed import pay_by_channels, pay_chosen_amount
 from assent._client.channels.payments.sources import source_bill
 from assent._client.client_device import client_device
 from assent._client.parsing.payees import PayeeList
@@ -41,7 +41,7 @@ from cluster.admin.confirmations import confirmations_text
 from cluster.errors import ConfigError, Refused
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
-from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.inputs.destinations import check_has_amount, invoice_to_pay
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.wallet_payloads import DraftBump, DraftCancel, Overview
 from taproot import Network
@@ -109,8 +109,12 @@ def pay_relayed(
             order = source_bill(order, asked.source, asked.msat)
             result = pay_by_channels(command, order, asked.source, via, dry_run=dry_run)
         if asked.invoice:
-            invoice = parse_invoice(asked.invoice, service.wallet.public.network)
-            order = replace(order, kind=PaymentKind.INVOICE, swapped=invoice)
+            invoice = invoice_to_pay(asked.invoice, service.wallet.public.network, asked.msat)
+            if invoice.is_amount_chosen and via is not Via.SWAP:
+                result = pay_chosen_amount(command, order, invoice, dry_run=dry_run)
+            else:
+                check_has_amount(invoice)
+                order = replace(order, kind=PaymentKind.INVOICE, swapped=invoice)
         if isinstance(result, ChannelQuote):
             print_quote(call.output, result)
         elif dry_run:

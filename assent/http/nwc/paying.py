@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -125,15 +126,22 @@ class Payer:
         if ledger.index.invoices.with_hash(invoice.payment_hash):  # apps look both kinds up by the hash alone
             return "PAYMENT_FAILED", "this wallet has made an invoice with that hash, and cannot pay itself"
         try:
-            order = channel_order(order, invoice.text, wallet.book.wallet.network)
+            order = channel_order(order, invoice.text, wallet.book.wallet.network, msat=_amount_msat(msat))
         except UsageError as error:
             return _refusal(error)
-        if msat not in (None, 0, invoice.amount_msat, str(invoice.amount_msat)):
-            return "PAYMENT_FAILED", f"the invoice is for {invoice.amount_msat:,} msat; leave out `amount`"
         assert ledger.party is not None  # the service runs on a client
         authority = Authority(self._identity, ledger.party.need_roster().cluster_id, ledger.wallet_id)
         [result] = accept(wallet, authority, [Submission(order, token)], CHANNEL_INTAKE)
         return _refusal(result) if isinstance(result, ClusterError) else None
+
+
+def _amount_msat(given: object) -> int | None:
+    """Read a request's `amount`. Some apps send 0 for none, or the digits as text."""
+    if isinstance(given, float) and given.is_integer():
+        given = int(given)
+    if given is None or (type(given) in {int, str} and re.fullmatch(r"[0-9]{1,19}", str(given))):
+        return int(str(given or 0)) or None
+    raise UsageError("`amount` must be a whole number of msat", code="invalid-amount")
 
 
 def _remember(ledger: Ledger, key: str) -> bool:

@@ -9,14 +9,16 @@ from dataclasses import dataclass
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import agreed_sats
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
-from policy.profile.wording import shown, shown_in_ascii
+from policy.profile.wording import msats, shown, shown_in_ascii
 from taproot import Invoice, Network, address_to_script, read_payee
-from taproot.invoices import NotProven, is_lightning, is_offer, read_invoice
+from taproot.invoices import NotProven, is_lightning, is_offer, read_invoice, with_amount
+from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import PaymentLink, is_link, read_link
 
 __all__ = [
     "Destination",
     "check_has_amount",
+    "invoice_to_pay",
     "parse_invoice",
     "looks_like_payee",
     "names_invoice",
@@ -73,12 +75,33 @@ def names_invoice(text: str) -> bool:
 
 
 def check_has_amount(invoice: Invoice) -> None:
-    """Raise UsageError if an invoice has no amount. The nodes approve only the amount that the payee has signed."""
-    if not invoice.amount_msat:
+    """Raise UsageError unless the payee has signed an amount. Without one, a swap's provider could send less."""
+    if not invoice.amount_msat or invoice.is_amount_chosen:
         raise UsageError(
-            "this invoice has no amount, and Assent cannot add one; ask the payee for an invoice with an amount",
+            "this invoice has no amount, so only a channel can pay it: a swap's provider could send less; ask the "
+            "payee for an invoice with an amount",
             code="invoice-without-amount",
         )
+
+
+def invoice_to_pay(text: str, network: Network, msat: int | None) -> Invoice:
+    """Parse as `parse_invoice`. An invoice without an amount gets `msat` or its link's. Two amounts must agree."""
+    invoice = parse_invoice(text, network)
+    link_sats = None if invoice.amount_msat or not is_link(text) else read_link(text).sats
+    named_msat = invoice.amount_msat or (link_sats and 1000 * link_sats)
+    if named_msat and msat not in {None, named_msat}:
+        raise UsageError(
+            f"the {'link' if link_sats else 'invoice'} is for {msats(named_msat)}; leave out the amount",
+            code="amounts-differ",
+        )
+    if not named_msat and msat is None:
+        raise UsageError("this invoice has no amount; give the amount to pay", code="invoice-without-amount")
+    if msat is not None and not 0 < msat <= 1000 * MAX_MONEY_SATS:
+        raise UsageError("the amount must be positive, and at most all bitcoin", code="invalid-amount")
+    try:
+        return with_amount(invoice, named_msat or msat)
+    except NotProven as error:
+        raise UsageError(str(error), code="invoice-without-amount") from None
 
 
 def parse_invoice(text: str, network: Network | None) -> Invoice:

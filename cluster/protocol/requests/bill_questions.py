@@ -10,6 +10,7 @@ import re
 
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.requests.payment_orders import PaymentOrder, is_order, write_order
+from taproot import Invoice
 
 INVOICE_REFUSED = "bill-invoice-refused"
 ADDRESS_REFUSED = "bill-address-refused"
@@ -26,9 +27,13 @@ _MAX_ORDER_BYTES = 16 * 1024
 _NOTE = re.compile(r"bill:((?:[0-9a-f]{2})*)")
 
 
-def bill_question(invoice: str, script: bytes) -> Request:
+def bill_question(invoice: Invoice, script: bytes) -> Request:
     """Return the body of the dry run. `script` is empty for an invoice without a link."""
-    return Request(write_order(PaymentOrder(invoice, 0, 0, 0)), f"bill:{script.hex()}", NO_ID, None, "")
+    # A link's invoice without an amount may have been paid with any.
+    msat = invoice.amount_msat if invoice.is_amount_chosen else None if invoice.amount_msat else 1
+    return Request(
+        write_order(PaymentOrder(invoice.text, 0, 0, 0, msat=msat)), f"bill:{script.hex()}", NO_ID, None, ""
+    )
 
 
 def asked_script(body: Request) -> bytes | None:

@@ -28,16 +28,21 @@ class QuoteInvoice(Payload, frozen=True, tag="quote-invoice"):
     """A request for the channel wallet that can pay an invoice now, and for the fee. Nothing is stored."""
 
     invoice: LongText
+    amount_msat: Msat | None = None
 
 
 class PayQuoted(Payload, frozen=True, tag="pay-quoted"):
-    """The owner's instruction to pay an invoice, for at most this fee. `token` is from its quote."""
+    """The owner's instruction to pay an invoice, for at most this fee. `token` is from its quote.
+
+    `amount_msat` is only for an invoice without an amount.
+    """
 
     holder: ShortText
     token: Bytes16
     invoice: PaidInvoice
     max_fee_msat: Msat
     note: Note
+    amount_msat: Msat | None
 
 
 class QuoteSource(Payload, frozen=True, tag="quote-source"):
@@ -112,7 +117,7 @@ class FetchedInvoice(InvoiceQuoted, frozen=True, tag="fetched-invoice"):
 
     def confirmed(self, asked: QuoteSource, note: str) -> PaySource:
         """Return the instruction to pay this invoice."""
-        return PaySource(self.holder, self.token, self.invoice, self.max_fee_msat, note, asked)
+        return PaySource(self.holder, self.token, self.invoice, self.max_fee_msat, note, None, asked)
 
 
 class EqualPayment(Payload, frozen=True, tag="equal-payment"):

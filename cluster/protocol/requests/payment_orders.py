@@ -13,7 +13,7 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
-from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice
+from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice, with_amount
 from taproot.spend import ChannelPayment, LoopTerms, Spend, spend_of_payment
 
 MAGIC = b"lnpay\xff"
@@ -24,7 +24,7 @@ class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """An invoice, the most that routing may cost, and the last block at which one of its HTLCs may expire.
 
     The payment may enter the wallet's channel log until that has the height `last_height`.
-    `sealed` has a loop out's secrets, which only its client can open.
+    `sealed` has a loop out's secrets, which only its client can open. `msat` is only for an invoice without an amount.
     """
 
     invoice: Annotated[str, Meta(max_length=MAX_ORDERED_CHARS)]
@@ -34,6 +34,7 @@ class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True, omit_default
     loop: LoopTerms | None = None
     channel: Annotated[bytes, Meta(min_length=32, max_length=32)] | None = None
     sealed: Annotated[bytes, Meta(max_length=1_024)] | None = None
+    msat: Annotated[int, Meta(ge=1, le=21 * 10**17)] | None = None
 
 
 def is_order(content: bytes) -> bool:
@@ -68,7 +69,7 @@ def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
         raise BadRequest("payment-order", "this wallet has no channels; pay the invoice with a swap")
     order = read_order(content)
     try:
-        invoice = read_invoice(order.invoice, wallet.public.network)
+        invoice = with_amount(read_invoice(order.invoice, wallet.public.network), order.msat)
         if order.loop is not None:
             from taproot.reverse_swaps import reverse_lockup  # imported late: few wallets loop out
 
@@ -78,8 +79,10 @@ def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
         raise BadRequest(prefix + bad.why.code, bad.why.text) from None
     if invoice.text != order.invoice:
         raise BadRequest("payment-order", "an order must have its invoice in lower case and without a prefix")
-    if not invoice.amount_msat:
-        raise BadRequest("invoice-amount", "the invoice names no amount; ask for one that does")
+    if order.msat is not None and (order.loop is not None or not invoice.is_amount_chosen):
+        raise BadRequest(
+            "invoice-amount", "only an invoice without an amount takes one, and no loop out does"
+        )
     payment = ChannelPayment(
         invoice, order.max_fee_msat, order.last_block, order.last_height, order.loop, order.channel
     )

@@ -144,7 +144,7 @@ export async function quoteView(app, order, { hasAddress, after }) {
 // The same for an order that channels might pay, or undefined for any other.
 async function byChannel(app, order) {
   const payee = await app.phone.act("read-payee", { wallet: order.wallet, to: order.to }), hasAddress = payee.has_offer;
-  if (payee.is_source || payee.is_blinded) {
+  if (payee.is_source || payee.is_blinded || (payee.is_invoice && !payee.sats)) {
     if (order.everything) throw new Failure(t("source.no-max"), { field: "amount" });
     return quoteView(app, order, {});
   }

@@ -59,7 +59,7 @@ export const invoiceClaims = (one) => invoicesOf(one).map((invoice) => [claim("o
 
 // What this device has proven of an invoice's payee. `name` is what somebody else calls it, such as a Lightning address.
 export function payeeProof(invoice, name) {
-  const keys = invoice.offer_id ? ["proof.offer"] : [invoice.is_blinded ? "proof.blinded" : name && "proof.node", name && "proof.name"];
+  const keys = invoice.offer_id ? ["proof.offer"] : [invoice.is_blinded ? "proof.blinded" : name && "proof.node", name && "proof.name", invoice.is_amount_chosen && "proof.amount-chosen"];
   return keys.some(Boolean) && el("small", { class: name && "of-name" }, keys.filter(Boolean).map((key) => t(key)).join(" "));
 }
 

@@ -104,7 +104,8 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     if via is Via.SWAP:
         return None
     wallet = command.wallet
-    must_use_channel = via is Via.CHANNEL or order.max_fee_msat is not None or invoice_of(order).is_blinded
+    has_no_swap = invoice_of(order).is_blinded or invoice_of(order).is_amount_chosen
+    must_use_channel = via is Via.CHANNEL or order.max_fee_msat is not None or has_no_swap
     names = channel_wallets(wallet, is_named=is_named, is_needed=must_use_channel)
     if not names:
         return None

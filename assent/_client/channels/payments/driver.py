@@ -188,7 +188,8 @@ class PaymentDriver:
             self.is_ready = False  # the refusal of a quote says why
         if self._question is None and time.monotonic() >= self._ask_at and first.channel is not None:
             order = first.channel.order
-            asks = AskInvoices(()) if self.is_ready else AskQuote(order.invoice, order.max_fee_msat)
+            quote = AskQuote(order.invoice, order.max_fee_msat, msat=order.amount_msat)
+            asks = AskInvoices(()) if self.is_ready else quote
             self._question, self._ask_at = self._line.send(asks), time.monotonic() + _ASK_READY_S
         return None
 

@@ -84,7 +84,9 @@ def repeated_payment(wallets: AllWallets, order: Order) -> Earlier | None:
             "ask the payee whether this bill is paid",
             code="payment-hash-reused",
         )
-    return earlier
+    # Its receipt must not pass for that of another amount. `check_new` refuses a second payment of the hash.
+    is_other_amount = not is_same_bill and payment.channel.order.amount_msat != invoice_of(order).amount_msat
+    return None if is_other_amount else earlier
 
 
 def check_new(wallets: AllWallets, order: Order) -> None:

@@ -84,7 +84,8 @@ class Jams:
             groups.append([key for key, it in self.needs.items() if key in waiting and it in self._jammed])
         orders = {key: it.order for key in _in_turns(groups, MAX_SCREENED) if (it := self._index.load(key))}
         if orders:
-            asks = AskNeeds(tuple(AskQuote(order.invoice, order.max_fee_msat) for order in orders.values()))
+            quotes = (AskQuote(it.invoice, it.max_fee_msat, msat=it.amount_msat) for it in orders.values())
+            asks = AskNeeds(tuple(quotes))
             self._call, self._asked, self._ask_at = self._line.send(asks), list(orders), time.monotonic()
 
     def _unknown(self, queue: Sequence[bytes]) -> list[bytes]:

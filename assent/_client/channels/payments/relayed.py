@@ -1,4 +1,4 @@
-"""Pays an offer, a Lightning address or an LNURL through the first device, which fetches the invoice."""
+"""Pays through the first device's channels: an invoice without an amount, or one that it fetches from a source."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from cluster.protocol.requests import invoice_payloads as payloads
 from taproot import Invoice
 from taproot.invoices import NotProven, read_invoice
 
-__all__ = ["pay_by_channels"]
+__all__ = ["pay_by_channels", "pay_chosen_amount"]
 
 _NEW_MINUTES = 10
 
@@ -76,6 +76,26 @@ def pay_by_channels(
         result = command.follow(payment.id, invoice)
         own.store_awaited(invoice, is_awaited=False)
     return result
+
+
+def pay_chosen_amount(
+    command: RelayedCommand, bill: Order, invoice: Invoice, *, dry_run: bool
+) -> PaymentResult | ChannelQuote:
+    """Pay an invoice whose amount the user has chosen. The first device refuses a second payment of its hash."""
+    if bill.key is not None or bill.again:
+        raise UsageError(
+            "on this device, pay an invoice without an amount without --key or --again",
+            code="invalid-payment",
+        )
+    msat = invoice.amount_msat
+    quoted = command.service.ask(payloads.QuoteInvoice(invoice.text, msat), payloads.InvoiceQuoted)
+    terms = quoted.holder, invoice.payee_name, invoice.words, msat, quoted.fee_msat, quoted.max_fee_msat
+    if dry_run:
+        return ChannelQuote(*terms, 0)
+    command.progress(ChannelPaymentPlanned(*terms))
+    wish = payloads.PayQuoted(quoted.holder, quoted.token, invoice.text, quoted.max_fee_msat, bill.note, msat)
+    with _at_holder(command, quoted.holder):
+        return command.follow(command.confirm(wish, payloads.ChannelPaymentShown).payment.id, invoice)
 
 
 def _may_follow(command: RelayedCommand, equal: payloads.EqualPayment) -> bool:

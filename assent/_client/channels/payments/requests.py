@@ -6,6 +6,7 @@ import math
 import os
 from collections import Counter
 from collections.abc import Container
+from contextlib import suppress
 from itertools import islice, zip_longest
 
 from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
@@ -26,12 +27,19 @@ from cluster.process.device_connection import now
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.records.payments import ChannelRequestRecord, PaymentRecord, StopReason, StopRecord
+from cluster.protocol.records.payments import (
+    ChannelOrderRecord,
+    ChannelRequestRecord,
+    PaymentRecord,
+    StopReason,
+    StopRecord,
+)
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import read_once
 from lightning.log.state import MAX_PAYMENTS
+from taproot.invoices import NotProven, read_invoice
 from taproot.spend import offer_of
 
 __all__ = ["expiry", "next_to_request", "request_or_stop"]
@@ -113,7 +121,16 @@ def request_or_stop(
         return stop("this client cannot open the loop out's secrets, so it could not claim the coins")
     last_block, last_height = latest.tip + _BLOCKS_AHEAD, latest.height + _HEIGHTS_AHEAD
     ordered = write_order(
-        PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height, terms, only, sealed)
+        PaymentOrder(
+            order.invoice,
+            order.max_fee_msat,
+            last_block,
+            last_height,
+            terms,
+            only,
+            sealed,
+            _chosen_msat(order),
+        )
     )
     tags, note = Tagger.of(keys).for_channels(payment), _note(ledger, record, channel)
     body = Request(ordered, note, NO_ID, tags=tags, names=_names(record))
@@ -129,6 +146,13 @@ def request_or_stop(
         subject, line.host.identity, record.deadline_ms - moment.wall_ms, moment, os.urandom(32)
     )
     return ChannelRequestRecord(moment.wall_ms, payment.id, request_id, last_block, last_height, request)
+
+
+def _chosen_msat(order: ChannelOrderRecord) -> int | None:
+    """Return the amount of an order whose invoice has none."""
+    with suppress(NotProven):  # reading the request reports that
+        return None if read_invoice(order.invoice).amount_msat else order.amount_msat
+    return None
 
 
 def _note(ledger: Ledger, record: PaymentRecord, channel: ByChannel) -> str:

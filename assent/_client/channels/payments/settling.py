@@ -74,7 +74,7 @@ def ask_quote(
     line: NewsLine, invoice: Invoice, max_fee_msat: int, timeout_s: float, channel_id: bytes = b""
 ) -> Quote:
     """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
-    news = line.ask(AskQuote(invoice.text, max_fee_msat, channel_id or None), timeout_s)
+    news = line.ask(AskQuote(invoice.text, max_fee_msat, channel_id or None, invoice.amount_msat), timeout_s)
     if (refused := news.refused) is not None:
         raise trouble_error(refused.tag, f"the channels cannot pay this invoice: {trouble_of(refused)}")
     if news.quote is None:

@@ -65,9 +65,7 @@ def ask_members(command: PaymentCommand, invoice: Invoice, script: bytes = b"") 
     for name in [name for name, entry in book.wallets.items() if is_channel_wallet(entry.charter)]:
         client, wallet = command.unlocked(), KnownWallet.of(wallet_of(book, name)).wallet
         try:
-            subject = read_once(
-                wallet, codes.bill_question(invoice.text, script), client.keys.identity().public
-            )
+            subject = read_once(wallet, codes.bill_question(invoice, script), client.keys.identity().public)
         except BadRequest:  # then no channel can have paid it
             continue
         answers = forecast(client, subject)[0]

@@ -15,7 +15,7 @@ from assent._client.payments.planning.once import check_not_in_doubt, check_unpa
 from assent._client.payments.repeats import bills
 from assent._client.payments.results.results import Outcome, PaymentInfo, payment_info
 from cluster.errors import ClusterError
-from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.inputs.destinations import invoice_to_pay
 from cluster.protocol.records.payments import PaymentKind
 from taproot import Network
 from taproot.invoices import is_lightning
@@ -36,9 +36,9 @@ def reading_bill(order: Order, texts: Iterable[str], *, has_file: bool = False) 
         raise
 
 
-def invoice_bill(order: Order, text: str, network: Network) -> Order:
+def invoice_bill(order: Order, text: str, network: Network, msat: int | None = None) -> Order:
     """Return an order by which to find the payments of the invoice in `text`, before a way to pay it is chosen."""
-    invoice, order = parse_invoice(text, network), order.with_link(text, network)
+    invoice, order = invoice_to_pay(text, network, msat), order.with_link(text, network, msat)
     return replace(order, kind=PaymentKind.INVOICE, reference=invoice.payment_hash, invoice=invoice)
 
 

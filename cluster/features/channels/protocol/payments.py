@@ -43,6 +43,8 @@ class AskQuote(Value, frozen=True, tag="quote"):
     max_fee_msat: Msat
     channel: Bytes32 | None = None
     """The only channel to use."""
+    msat: Msat | None = None
+    """The amount, which an invoice without one needs."""
 
 
 FETCH_MS = 30_000

@@ -19,8 +19,8 @@ from cluster.features.phone.device import wallet_acts
 from cluster.features.phone.device.first_device import Facts, fields_of
 from cluster.features.phone.device.payment_facts import payment_facts
 from cluster.features.phone.device.typed import Typed
-from cluster.protocol.inputs.destinations import parse_invoice, payee_name
-from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text
+from cluster.protocol.inputs.destinations import invoice_to_pay, parse_invoice, parse_link, payee_name
+from cluster.protocol.inputs.forms import amount_error, at_field, form_sats, form_text, without_marks
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import invoice_payloads as payloads
@@ -28,6 +28,7 @@ from cluster.protocol.requests.payment_results import PaymentInfo
 from cluster.protocol.requests.phone_requests import Result, Wish
 from taproot import Invoice, Network
 from taproot.invoices import NotProven, read_invoice
+from taproot.uri import is_link
 
 __all__ = ["Ask", "InvoiceActs"]
 
@@ -49,7 +50,7 @@ class InvoiceActs:
         self._network_of, self._ask = network_of, ask
         self.wallets: list[Facts] = []
         self._quoted: dict[str, tuple[str, payloads.PayQuoted]] = {}
-        self._confirmed: dict[str, str] = {}
+        self._confirmed: dict[str, payloads.PayQuoted] = {}
 
     async def answer(self, act: wallet_acts.AboutInvoices) -> Facts:
         """Answer an act that needs no proof of the owner."""
@@ -80,9 +81,13 @@ class InvoiceActs:
         if (typed := Typed.payee(to, network)).source is not None:
             asked = payloads.QuoteSource(typed.text, _agreed_msat(typed.source, amount), after)
             return await self._quote_source(name, typed.source, asked, note)
-        invoice = parse_invoice(Typed.read(to, amount, network).to, network)
-        quoted = await self._ask(name, payloads.QuoteInvoice(invoice.text), payloads.InvoiceQuoted)
-        wish = payloads.PayQuoted(quoted.holder, quoted.token, invoice.text, quoted.max_fee_msat, note)
+        if typed.is_invoice and not typed.sats:
+            invoice = _with_typed_amount(to, amount, network)
+        else:
+            invoice = parse_invoice(Typed.read(to, amount, network).to, network)
+        msat = invoice.amount_msat if invoice.is_amount_chosen else None
+        quoted = await self._ask(name, payloads.QuoteInvoice(invoice.text, msat), payloads.InvoiceQuoted)
+        wish = payloads.PayQuoted(quoted.holder, quoted.token, invoice.text, quoted.max_fee_msat, note, msat)
         return self._offer(name, wish, invoice, quoted.fee_msat)
 
     async def _quote_source(self, name: str, source: Source, asked: payloads.QuoteSource, note: str) -> Facts:
@@ -129,9 +134,9 @@ class InvoiceActs:
             payment = (await ask_as_owner(name, wish, payloads.ChannelPaymentShown)).payment
         except PeerError as error:
             raise PeerError(f"{error}; it may have started anyway", code="outcome-unknown") from None
-        if payment.channel is None or payment.channel.invoice != wish.invoice:
+        if not _is_for(payment, wish):
             raise _about_another("payment")
-        self._confirmed[payment.id] = wish.invoice
+        self._confirmed[payment.id] = wish
         return {"holder": wish.holder, "payment": payment.id}
 
     async def payment(self, name: str, holder: str, payment_id: str) -> Facts:
@@ -175,9 +180,12 @@ class InvoiceActs:
 
     def _payment_facts(self, name: str, payment: PaymentInfo) -> Facts:
         channel, progress, texts = payment.channel, payment.invoice, payment.payee_texts
-        if not channel or not progress or self._confirmed.get(payment.id, channel.invoice) != channel.invoice:
+        wish = self._confirmed.get(payment.id)
+        if not channel or not progress or (wish and not _is_for(payment, wish)):
             raise _about_another("payment")
         invoice, preimage = self._read(name, channel.invoice), (progress.preimage or "").zfill(64)
+        if not invoice.amount_msat:
+            invoice = replace(invoice, amount_msat=channel.amount_msat, is_amount_chosen=True)
         is_paid = sha256(bytes.fromhex(preimage)).digest() == invoice.payment_hash
         progress = replace(progress, preimage=preimage if is_paid else None)
         checked = replace(payment, invoice=progress, payee_texts=texts and texts.shown(is_paid=is_paid))
@@ -203,6 +211,27 @@ class InvoiceActs:
         return invoice
 
 
+def _is_for(payment: PaymentInfo, wish: payloads.PayQuoted) -> bool:
+    channel = payment.channel
+    return (
+        channel is not None
+        and channel.invoice == wish.invoice
+        and wish.amount_msat in {None, channel.amount_msat}
+    )
+
+
+def _with_typed_amount(to: str, amount: str, network: Network) -> Invoice:
+    """Return an invoice that has no amount with that of the form, or of its link."""
+    text, sats = without_marks(to).strip(), form_sats(amount)
+    link_sats = parse_link(text, "To").sats if is_link(text) else None
+    if not (sats or link_sats):
+        raise amount_error("empty")
+    if sats and link_sats and sats != link_sats:
+        raise amount_error("differs")
+    with at_field("to"):
+        return invoice_to_pay(text, network, sats and 1000 * sats)
+
+
 def _agreed_msat(source: Source, amount: str) -> int | None:
     msat = 1000 * (form_sats(amount) or 0) or source.msat
     if msat is None and source.offer is not None:  # or the first device would choose it
@@ -220,6 +249,7 @@ def _invoice_facts(invoice: Invoice) -> Facts:
         "to": invoice.payee_name,
         "offer_id": invoice.offer_id.hex(),
         "is_blinded": invoice.is_blinded,
+        "is_amount_chosen": invoice.is_amount_chosen,
         "issuer": payee_name(invoice.issuer),
         "amount_msat": invoice.amount_msat,
         "words": payee_name(invoice.words),

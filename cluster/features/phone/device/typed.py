@@ -56,6 +56,9 @@ class Typed:
         payee, entered = cls.payee(to, network), form_sats(amount)
         if not payee.script:  # this device would sign a swap for a payee that the first device chose
             raise UsageError("only a Lightning channel can pay this from here", code="no-channel-wallet")
+        if payee.is_invoice and not payee.sats:
+            with at_field("to"):
+                check_has_amount(parse_invoice(payee.to, network))
         if payee.is_invoice and (entered or everything):
             raise amount_error("invoice")
         if everything and payee.sats:
@@ -79,7 +82,6 @@ class Typed:
                 return cls(named.name, b"", 0 if rest else sats, source=named, text=text)
             if names_invoice(text):
                 invoice = parse_invoice(text, network)
-                check_has_amount(invoice)
                 note = payee_name(invoice.words)
                 return cls(
                     invoice.text,

@@ -45,7 +45,7 @@ export default {
   "error.invalid-amount.decimals": "Too many decimals: BTC has eight, and sat has none. Check the unit.",
   "error.invalid-amount.too-large": "This is more bitcoin than exists. Check the unit.",
   "error.invalid-amount.invoice": "A Lightning invoice states its own amount. Leave this empty.",
-  "error.invoice-without-amount": "This invoice has no amount, and Assent cannot add one. Ask the payee for an invoice with an amount.",
+  "error.invoice-without-amount": "This invoice has no amount, and cannot be paid safely this way. Ask the payee for an invoice with an amount.",
   "error.invalid-amount.differs": "The payee asks for a different amount. Leave this empty to pay what it asks.",
   "error.amounts-differ": "The payee asks for a different amount. Leave this empty to pay what it asks.",
   "error.dust-output": "This amount is too small for the Bitcoin network.",

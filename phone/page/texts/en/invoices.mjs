@@ -36,6 +36,7 @@ export default {
   "offer.short": "Offer {id}",
   "proof.offer": "Proven: the issuer of this offer signed the invoice. Not proven: who that is, or what it is for.",
   "proof.node": "Proven: this Lightning node signed the invoice.",
+  "proof.amount-chosen": "The invoice has no amount; the payer chose this one.",
   "proof.blinded": "The payee is hidden. This key signed the invoice, but may be for one use only, and names nobody.",
   "proof.name": "Not proven: that the money goes to the name above.",
   "source.claimed": "{name}, not verified",

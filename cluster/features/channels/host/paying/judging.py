@@ -190,7 +190,7 @@ class Judging:
         try:
             quote(
                 self._wallet,
-                AskQuote(pending.invoice.text, pending.payment.max_fee_msat),
+                AskQuote(pending.invoice.text, pending.payment.max_fee_msat, msat=pending.payment.msat),
                 pending.ordered.channel,
             )
         except Refusal as refusal:

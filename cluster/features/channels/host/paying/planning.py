@@ -55,7 +55,7 @@ def quote(wallet: WalletParts, asked: AskQuote, only: bytes | None = None) -> Qu
 
 def wish_of(wallet: WalletParts, asked: AskQuote) -> Wish:
     """Return what routes must do for an invoice. Raise Refusal if it cannot be paid now, whatever the routes."""
-    payable = payable_of(wallet, asked.invoice)
+    payable = payable_of(wallet, asked.invoice, asked.msat)
     check_unexpired(wallet, payable)
     if not wallet.log.is_working:
         raise wallet.log.obstacle()
@@ -63,10 +63,10 @@ def wish_of(wallet: WalletParts, asked: AskQuote) -> Wish:
     return Wish(payable, payable.msat, asked.max_fee_msat, tip, tip + QUOTED_BLOCKS, wallet.context.node_id)
 
 
-def payable_of(wallet: WalletParts, invoice: str) -> Payable:
+def payable_of(wallet: WalletParts, invoice: str, msat: int | None) -> Payable:
     """Parse an invoice. Raise Refusal if no channel could ever pay it."""
     try:
-        payable = read_payable(invoice, wallet.group.network)
+        payable = read_payable(invoice, wallet.group.network, msat)
     except NotProven as fault:
         raise Refusal(PayTrouble.INVOICE, str(fault)) from None
     if payable.payee == wallet.context.node_id:

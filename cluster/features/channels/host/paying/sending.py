@@ -227,7 +227,7 @@ class Sending:
             return []
         try:
             if attempts is None:
-                payable = planning.payable_of(self._wallet, pending.invoice.text)
+                payable = planning.payable_of(self._wallet, pending.invoice.text, pending.payment.msat)
                 attempts = self._attempts[pending.id] = Attempts(payable)
             attempts.conclude(context.graph, room.state, held, context.turn.now.wall_ms // 1_000)
             if not attempts.left_msat:

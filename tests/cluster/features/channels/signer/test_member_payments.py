@@ -2,6 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
+from worlds import swaps
 from worlds.channel_members import OTHER, TIP
 from worlds.nested import fresh
 from worlds.paying_members import DAY_MS, Payers, policy
@@ -276,3 +277,16 @@ def test_a_payment_gets_ordinary_verdicts_but_never_nonces_or_a_signature(world)
             assert not {record.kind for record in step.store} & {"signed", "final"}
             assert not world.members[0].seat.vault._nonces
         world.pay(order, [0])
+
+
+def test_a_chosen_amount_is_approved_and_booked_by_itself_and_its_hash_is_paid_once():
+    world = Payers(text=policy("{name: all, when: {pays_only: anyone}, then: ask}"))
+    invoice = swaps.invoice(world.nodes.now.wall_ms // 1000, sats=0, features=1 << 8 | 1 << 14)
+    small, large = (world.order(invoice=invoice, msat=msat) for msat in (100_000, 900_000))
+    assert world.tags(small) == {UNDECIDED}
+    world.owners_say(small, yes=True)
+    assert None not in world.tags(large)
+    assert world.pay(small).payment.msat == 100_000
+    assert world.used()[0] == 105
+    world.succeed(small)
+    assert world.tags(world.order(invoice=invoice, msat=200_000)) == {"policy-invoice-twice"}
