@@ -61,10 +61,34 @@ def opening(share: KeyShare, lock: bytes, label: bytes) -> bytes:
     return share.secshare.public_ecdh(lock_point(lock)).to_bytes()
 
 
+def prove_opening(share: KeyShare, lock: bytes, label: bytes, aux: bytes) -> bytes:
+    """Return 64 bytes which show that a holder's opening has the logarithm of its public share (Chaum-Pedersen)."""
+    opened, point = opening(share, lock, label), lock_point(lock)
+    nonce = SecretScalar.derive("assent/lock/opening/nonce", share.secshare, aux, point.to_bytes())
+    try:
+        challenge = _challenge(share.pubshare, point, opened, nonce.point(), nonce.public_ecdh(point))
+        response = SecretScalar.weighted_sum((Scalar(1), nonce), (challenge, share.secshare))
+    finally:
+        nonce.wipe()
+    return challenge.to_bytes() + response.expose()
+
+
+def is_proven_opening(pubshare: Point, lock: bytes, opened: bytes, proof: bytes) -> bool:
+    """Return True if `proof` shows that `opened` is the right opening by the holder of `pubshare`."""
+    try:
+        challenge, response = Scalar.from_bytes(proof[:32]), Scalar.from_bytes(proof[32:])
+        point = lock_point(lock)
+        first = response * Point.GENERATOR - challenge * pubshare
+        second = response * point - challenge * Point.from_bytes(opened)
+        return challenge == _challenge(pubshare, point, opened, first, second)
+    except ValueError:
+        return False
+
+
 def unlock(t: int, openings: Mapping[int, bytes], lock: bytes, label: bytes) -> bytes | None:
     """Return the secret (32 bytes), or None if fewer than t of the openings, by signer id, are right.
 
-    An opening has no proof, so this tries every subset of t. The caller bounds their number.
+    Openings are not verified, so this tries every subset of t. The caller bounds their number.
     """
     secret = unlock_secret(t, openings, lock, label)
     return None if secret is None else secret.expose()
@@ -109,6 +133,12 @@ def _pad(label: bytes, point: bytes, shared: SecretBytes) -> SecretScalar:
         return SecretScalar.derive("assent/lock/pad", label, point, shared)
     finally:
         shared.wipe()
+
+
+def _challenge(pubshare: Point, point: Point, opened: bytes, first: Point, second: Point) -> Scalar:
+    statement = pubshare.to_bytes(), point.to_bytes(), opened
+    digest = tagged_hash("assent/lock/opening/challenge", *statement, first.to_bytes(), second.to_bytes())
+    return Scalar.from_bytes_reduced(digest)
 
 
 def _proof_message(label: bytes, body: bytes) -> bytes:

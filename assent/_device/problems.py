@@ -73,6 +73,7 @@ class ProblemCode(StrEnum):
     CHANNEL_EXIT_COINS = "channel-exit-coins"
     CHANNEL_EXIT_NEAR = "channel-exit-near"
     CHANNEL_EXITS_STOPPED = "channel-exits-stopped"
+    CHANNEL_FALSE_LOCK = "channel-false-lock"
     CHANNEL_FEE_HIGH = "channel-fee-high"
     CHANNEL_FORWARDING = "channel-forwarding"
     CHANNEL_HALTED = "channel-halted"

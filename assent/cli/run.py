@@ -42,6 +42,7 @@ _CHANNEL_NOTICES = {
     "channel-offer-declined",
     "channel-book-lost",
     "channel-payment-failed",
+    "channel-false-lock",
 }
 
 _LINKS = {

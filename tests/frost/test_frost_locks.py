@@ -6,7 +6,17 @@ import pytest
 from worlds.nested import SHAPES, fresh, number, quorums, scalar, share_key
 
 from curve import N, Point, Scalar, schnorr_sign, tagged_hash
-from frost.locks import LOCK_SIZE, check_lock, holds_secret, lock_point, make_lock, opening, unlock
+from frost.locks import (
+    LOCK_SIZE,
+    check_lock,
+    holds_secret,
+    is_proven_opening,
+    lock_point,
+    make_lock,
+    opening,
+    prove_opening,
+    unlock,
+)
 
 LABEL = b"exit 7"
 
@@ -35,6 +45,31 @@ def test_a_lock_has_the_documented_bytes():
     body = point + ((s + int.from_bytes(pad)) % N).to_bytes(32)
     proof = schnorr_sign(scalar(s), tagged_hash("assent/lock/proof", LABEL, body), aux)
     assert make_lock(scalar(s), key, LABEL, aux) == body + proof
+
+
+def test_a_proof_fits_only_the_right_opening_of_its_holder_and_lock():
+    (share, other, _), _, lock = locked()
+    another = make_lock(scalar(number()), share.key.thresh_pk, LABEL, fresh())
+    opened, proof = opening(share, lock, LABEL), prove_opening(share, lock, LABEL, fresh())
+    assert is_proven_opening(share.pubshare, lock, opened, proof)
+    assert not is_proven_opening(other.pubshare, lock, opened, proof)
+    assert not is_proven_opening(share.pubshare, another, opened, proof)
+    for wrong in (opening(other, lock, LABEL), bytes(33), b""):
+        assert not is_proven_opening(share.pubshare, lock, wrong, proof)
+    for wrong in (fresh() + proof[32:], proof[:32] + fresh(), bytes(64), b"\xff" * 64, proof[:32], b""):
+        assert not is_proven_opening(share.pubshare, lock, opened, wrong)
+
+
+def test_proofs_share_no_nonce_even_if_the_randomness_repeats():
+    (share, *_), _, lock = locked()
+    another = make_lock(scalar(number()), share.key.thresh_pk, LABEL, fresh())
+    proofs = [prove_opening(share, each, LABEL, bytes(32)) for each in (lock, another)]
+    halves = [(Scalar.from_bytes(proof[:32]), Scalar.from_bytes(proof[32:])) for proof in proofs]
+    assert (
+        len({response * Point.GENERATOR - challenge * share.pubshare for challenge, response in halves}) == 2
+    )
+    with pytest.raises(ValueError, match="label"):
+        prove_opening(share, lock, b"another label", fresh())
 
 
 @pytest.mark.parametrize("wrong", [Point.GENERATOR.to_bytes(), bytes(33), b"", b"\x02" + b"\xff" * 32])

@@ -36,6 +36,7 @@ _FROM_HOST = {
     ProblemCode.CHANNEL_AT_RISK,
     ProblemCode.CHANNEL_BOOK_LOST,
     ProblemCode.CHANNEL_CLOSE_STUCK,
+    ProblemCode.CHANNEL_FALSE_LOCK,
     ProblemCode.CHANNEL_FORWARDING,
     ProblemCode.CHANNEL_HALTED,
     ProblemCode.CHANNEL_OPEN_STUCK,

@@ -20,6 +20,7 @@ from cluster.features.channels.admin.findings import (
 from cluster.features.channels.admin.forwarding import forwarding_findings
 from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
 from cluster.features.channels.protocol.ability import COINS_BOUND, Ability, Limit
+from cluster.features.channels.protocol.false_locks import FALSE_LOCK, false_lock
 from cluster.features.channels.protocol.lost_books import BOOK_LOST, lost_book
 from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
 from cluster.protocol.requests.channel_results import ChannelCondition
@@ -55,6 +56,8 @@ def with_abilities(health: ChannelHealth, status: Status) -> ChannelHealth:
     found += forwarding_findings(status, abilities, health.must_stay_on)
     if (lost := lost_book(status)) is not None:
         found.append(ChannelFinding(BOOK_LOST, WARNING, lost.why, lost.do))
+    for stop in (false_lock(one_line(name)) for name in status.false_locks):
+        found.append(ChannelFinding(FALSE_LOCK, WARNING, stop.why, stop.advice))
     findings = dict.fromkeys((*health.findings, *found, *_of_machines(status, has_channels=bool(live))))
     return replace(
         health,

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.false_locks import FalseLocks
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.log_leader import LogLeader
 from cluster.features.channels.host.members import Members
@@ -64,6 +65,7 @@ class WalletParts:
     peers_ahead: Shelf[PeerAhead]
     reserved_books: Shelf[ReserveBook]
     suspended: SuspendedClients
+    false_locks: FalseLocks
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""

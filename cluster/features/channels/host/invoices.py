@@ -228,6 +228,12 @@ class Invoices:
             if it.metadata and it.client == client and not it.preimage
         ]
 
+    def note_false(self, lock: InvoiceLock) -> None:
+        """Stop the client that gave us this false lock. An earlier host's invoice names none."""
+        issued = self.find(lock.payment_hash)
+        if issued is not None and issued.client and issued.asked.lock == lock:
+            self._wallet.false_locks.add(lock.payment_hash, issued.client)
+
     def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
         """Store that an invoice is paid. One that an earlier host signed is kept for the client that asks."""
         unknown = Issued(NewInvoice(accepted.invoice, 0, 0), b"", b"", "")

@@ -84,6 +84,7 @@ class Money:
         """The requests for new invoices that wait for the roll call."""
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
+        wallet.opener.on_false = self.invoices.note_false
         wallet.on_failed = self._failed
         wallet.admits = Probes(wallet, self._receiver).admits
 

@@ -10,9 +10,12 @@ from cluster.features.channels.host.log_leader import ANSWER_WAIT_MS
 from cluster.features.channels.host.records import HostRecords
 from cluster.features.channels.host.rounds import Answers, Rounds
 from cluster.features.channels.host.shelves import Shelves
-from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.protocol.false_locks import FALSE_LOCK
 from cluster.features.channels.protocol.orders import Opening
 from cluster.features.channels.protocol.payment_orders import AskPreimage
+from frost.keys import ThresholdKey
+from frost.locks import is_proven_opening
 from lightning.group import Group
 from lightning.log.state import InvoiceLock, State
 from lightning.log.steps import Preimage
@@ -106,14 +109,25 @@ class Opener:
     """Asks members to open the locks of accepted invoices. One that they refuse holds up no other."""
 
     def __init__(
-        self, group: Group, context: Context, records: HostRecords, rounds: Rounds, preimages: Preimages
+        self,
+        group: Group,
+        key: ThresholdKey,
+        context: Context,
+        records: HostRecords,
+        rounds: Rounds,
+        preimages: Preimages,
     ) -> None:
         self._group, self._context, self._records = group, context, records
         self._rounds, self._preimages = rounds, preimages
+        self._key = key
+        self.on_false: Callable[[InvoiceLock], None] = lambda lock: None
+        """Gets a lock that t proven openings do not open. Without proofs, a member could have spoiled it."""
         self.trouble: Refusal | None = None
         """Why the last lock did not open."""
         self._jobs: list[Job[None]] = []
         self._asked: set[bytes] = set()
+        self._doubted: set[bytes] = set()
+        """The hashes whose locks t openings have not opened. Only for these are members asked for proofs."""
         self._height, self._retry_at_ms, self._pause_ms = -1, 0, 0
 
     @property
@@ -141,23 +155,40 @@ class Opener:
             if (preimage := unlock_preimage(group.t, group.key, locks[index], openings)) is not None:
                 self._preimages.learn(preimage)
                 self.trouble, self._pause_ms = None, 0
-            return preimage is not None
+            return preimage is not None or self._is_proven(locks[index], answers)
 
-        orders = [AskPreimage(lock.payment_hash) for lock in locks]
+        orders = [AskPreimage(lock.payment_hash, lock.payment_hash in self._doubted) for lock in locks]
         try:
             outcomes = yield from self._rounds.ask_each(orders, Opening, need=group.t, is_enough=is_open)
         finally:
             self._asked.difference_update(lock.payment_hash for lock in locks)
         lacking = lacking_preimage(self._records.state) - self._preimages.unlogged.keys()
-        for lock, answers in zip(locks, outcomes, strict=True):
-            if lock.payment_hash in lacking:
-                return self._fail(answers)
+        failed = [pair for pair in zip(locks, outcomes, strict=True) if pair[0].payment_hash in lacking]
+        self._doubted &= lacking
+        self._doubted.update(lock.payment_hash for lock, answers in failed if len(answers.good) >= group.t)
+        for lock, answers in failed:
+            if self._is_proven(lock, answers):
+                self.on_false(lock)
+        if failed:
+            self._fail(*failed[0])
 
-    def _fail(self, answers: Answers[Opening]) -> None:
+    def _is_proven(self, lock: InvoiceLock, answers: Answers[Opening]) -> bool:
+        """Return True if t of the openings are proven to be right."""
+        proven = (
+            is_proven_opening(pubshare, lock.lock, reply.point, reply.proof)
+            for member, reply in answers.good.items()
+            if reply.proof is not None and (pubshare := self._key.pubshares[member]) is not None
+        )
+        return sum(proven) >= self._group.t
+
+    def _fail(self, lock: InvoiceLock, answers: Answers[Opening]) -> None:
         self._pause_ms = min(max(2 * self._pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
         self._retry_at_ms = self._context.now_ms + self._pause_ms
         if len(answers.good) < self._group.t:
             self.trouble = self._rounds.failure(answers, self._group.t)
+        elif self._is_proven(lock, answers):
+            reason = "the lock of a paid invoice is false, so the channel takes no more updates"
+            self.trouble = Refusal(FALSE_LOCK, reason, f"close it {WITH_FORCE}")
         else:
             reason = "the lock of a paid invoice does not open"
             self.trouble = Refusal(Trouble.MEMBER_FAULT, reason, "wake another member")

@@ -38,10 +38,16 @@ def answer_request(wallet: HostedWallet, request: Request, receiver: bytes) -> S
     status = Status(parts.context.node_id, State())
     if not isinstance(request.asks, Query):
         return replace(status, refused=_REFUSED)
-    receivable = None
-    if parts.log.leads:
-        receivable = _SUSPENDED if receiver in parts.suspended else wallet.receivable()
+    receivable = _receivable(wallet, receiver) if parts.log.leads else None
     return replace(status, receipts_end=wallet.money.invoices.receipts.end(receiver), receivable=receivable)
+
+
+def _receivable(wallet: HostedWallet, receiver: bytes) -> Receivable:
+    if receiver in wallet.parts.suspended:
+        return _SUSPENDED
+    if (stop := wallet.parts.false_locks.refusal(receiver)) is not None:
+        return Receivable(why=stop.why, do=stop.advice)
+    return wallet.receivable()
 
 
 def answer_payments(wallet: HostedWallet, request: PaymentRequest, message: Message) -> None:

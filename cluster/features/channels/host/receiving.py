@@ -293,6 +293,7 @@ class Receiver:
             or issued.preimage
             or issued.is_cancelled
             or issued.client in self._wallet.suspended  # its lock may not open, which closes the channel
+            or issued.client in self._wallet.false_locks
             or state.accepted_for(part.htlc.payment_hash)
         ):
             return None

@@ -76,6 +76,7 @@ def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers], mea
         reserved_books=tuple(wallet.reserved_books.open.values())[:MAX_BOOKS],
         dealers=members.dealers(),
         low_on_disk=tuple(map(members.name, members.low_on_disk())),
+        false_locks=wallet.false_locks.names(wallet.suspended),
         awake=tuple(members.awake()),
         troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
         lost_records=tuple(member for member, report in reports if report.has_lost_records),

@@ -16,6 +16,7 @@ from cluster.features.channels.host.announcements import Announcements
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.demand import judged_sales
+from cluster.features.channels.host.false_locks import FalseLocks
 from cluster.features.channels.host.forward_screening import forward_list
 from cluster.features.channels.host.handover import HandoverLeader
 from cluster.features.channels.host.hosted import Hosted, WalletParts
@@ -89,11 +90,12 @@ class HostedWallet:
         members, preimages = Members(group, context), Preimages(context, records, shelves)
         rounds = Rounds(group, context, members, records)
         log = LogLeader(group, context, members, rounds, records, leads)
-        payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
+        opener = Opener(group, key, context, records, rounds, preimages)
+        payments = shelves, Onions(shelves), preimages, opener
         kept = shelves.add("peers-ahead", PeerAhead), shelves.add("reserved-books", ReserveBook)
-        suspended = SuspendedClients(group, context, shelves)
+        stopped = SuspendedClients(group, context, shelves), FalseLocks(group, context, shelves)
         self.parts = WalletParts(
-            group, key, context, peers, records, members, rounds, log, *payments, *kept, suspended
+            group, key, context, peers, records, members, rounds, log, *payments, *kept, *stopped
         )
         log.expects_answer = self.parts.expects_answer
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
@@ -176,6 +178,7 @@ class HostedWallet:
             self.visits.take_report(parts.members.reports().get(member), report)
             parts.members.take_report(member, report)
             parts.suspended.take_report(member, report.suspended)
+            parts.false_locks.take_report(member, report.suspended)
             self._claims.report(member, report.claims, parts.context.now_ms)
             if parts.log.leads:
                 self.money.take_report(member, report)
@@ -262,6 +265,7 @@ class HostedWallet:
             if not isinstance(asks, AskReceipts | AskForwards | AskMovements):
                 requests.check_host(self.parts)
             self.parts.suspended.check_request(message.header.sender, asks)
+            self.parts.false_locks.check_request(message.header.sender, asks)
             if isinstance(asks, FetchInvoice):
                 self.fetcher.ask(asks.request, message)
             else:

@@ -47,7 +47,7 @@ from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import OurCommitment, Proposal, State
 from lightning.log.steps import Ack, Certificate, Entry, Verdict
 from lightning.revocation import RevocationProof
-from lightning.values import MAX_MEMBERS, U63, Bytes32, Bytes33, RawTx, Text, Value
+from lightning.values import MAX_MEMBERS, U63, Bytes32, Bytes33, Bytes64, RawTx, Text, Value
 
 MAX_ORDERS = 128
 
@@ -242,9 +242,10 @@ class Judged(Value, frozen=True, tag="judged"):
 
 
 class Opening(Value, frozen=True, tag="opening"):
-    """A member's opening of a lock."""
+    """A member's opening of a lock, with the proof that it is right if the order asked for that."""
 
     point: Bytes33
+    proof: Bytes64 | None = None
 
 
 class ExitOpening(Value, frozen=True, tag="exit-opening"):

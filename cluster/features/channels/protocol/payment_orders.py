@@ -37,6 +37,7 @@ class AskPreimage(Value, frozen=True, tag="ask-preimage"):
     """Asks for an opening of the lock of an invoice that the certified state has accepted. Answered by `Opening`."""
 
     payment_hash: Bytes32
+    with_proof: bool = False
 
 
 class ShowPreimage(Value, frozen=True, tag="show-preimage"):

@@ -12,6 +12,7 @@ from cluster.features.channels.protocol.addresses import SignedAddresses
 from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.closes import CloseProgress
+from cluster.features.channels.protocol.false_locks import MAX_NAMED
 from cluster.features.channels.protocol.forwards import ForwardList
 from cluster.features.channels.protocol.host_requests import HostAsks
 from cluster.features.channels.protocol.orders import Refused
@@ -219,6 +220,8 @@ class Status(Value, frozen=True):
     reserved_books: Annotated[tuple[ReserveBook, ...], Meta(max_length=MAX_BOOKS)] = ()
     low_on_disk: Annotated[tuple[Text, ...], Meta(max_length=MAX_MEMBERS)] = ()
     """The names of the members that report little free disk."""
+    false_locks: Annotated[tuple[Text, ...], Meta(max_length=MAX_NAMED)] = ()
+    """The names of the clients that are stopped for a false lock, and not yet suspended."""
     acceptance: Acceptance = Acceptance()
     receipts_end: Annotated[bytes, Meta(max_length=40)] = b""
     """The cursor after the asking client's last paid unstored invoice, if it has one."""

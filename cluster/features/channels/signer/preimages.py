@@ -64,7 +64,10 @@ class PreimageOpener:
                 self._check_room()
                 self._check_coins(accepted)
             membership.store(PreimageOpened(invoice.payment_hash, invoice.lock[:33], shown), turn)
-        return Opening(self._secrets.preimage_opening(membership.group, invoice))
+        point = self._secrets.preimage_opening(membership.group, invoice)
+        if not order.with_proof:
+            return Opening(point)
+        return Opening(point, self._secrets.preimage_proof(membership.group, invoice, turn.random()))
 
     # Between members.
 

@@ -15,7 +15,7 @@ from cluster.signer.node.vault import NoncesGone, Vault
 from curve import Point, tweaked_key
 from frost.errors import ProtocolError
 from frost.keys import KeyShare
-from frost.locks import lock_point, opening
+from frost.locks import lock_point, opening, prove_opening
 from frost.nested import NestedNonce, NestedSession
 from frost.nonces import SecNonce, nonce_gen
 from frost.session import SignerSession
@@ -205,6 +205,11 @@ class ChannelSecrets:
         """Return this member's opening of a preimage. Raise ValueError if the lock is not for its hash and amount."""
         label = invoice_label(group.key, invoice.payment_hash, invoice.msat)
         return opening(self._share(group), invoice.lock, label)
+
+    def preimage_proof(self, group: Group, invoice: InvoiceLock, entropy: bytes) -> bytes:
+        """Return the proof that this member's opening of a preimage is right."""
+        label = invoice_label(group.key, invoice.payment_hash, invoice.msat)
+        return prove_opening(self._share(group), invoice.lock, label, entropy)
 
     def identity_opening(self, group: Group, lock: bytes) -> bytes:
         """Return this member's opening of the node key. Raise ValueError if the lock was made for anything else."""
