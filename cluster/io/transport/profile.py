@@ -90,7 +90,7 @@ DEALER_OPTIONS: Options = {
     **COMMON_OPTIONS,
     zmq.SocketOption.IMMEDIATE: 1,
     zmq.SocketOption.RECONNECT_IVL: 200,
-    zmq.SocketOption.RECONNECT_IVL_MAX: 5_000,
+    zmq.SocketOption.RECONNECT_IVL_MAX: 1_000,  # no sale is made until members are back at a restarted host
     zmq.SocketOption.CONNECT_TIMEOUT: 5_000,
 }
 """Options for nodes and clients: queue messages only while connected, and reconnect with backoff and jitter."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from statistics import median_low
 
 from cluster.features.channels.host.context import SETTLE_MS, Context
@@ -229,14 +229,23 @@ class Members:
         """Note that a round waits for a member's reply."""
         self._asked_ms.setdefault(member, self._context.now_ms)
 
-    def can_replace(self, signers: Iterable[int]) -> bool:
-        """Return True if these signers have all stopped or are starting, and w other members are there."""
-        responsive = self._responsive()
-        return len(responsive) >= self._group.w and responsive.isdisjoint(signers)
+    def can_replace(self, signers: Collection[int], waited_ms: int) -> bool:
+        """Return True if these awaited signers have all stopped or are starting, and w other members are there."""
+        responsive, now_ms = self._responsive(), self._context.now_ms
+        # One may have answered an earlier order just before it stopped.
+        silent_ms = (
+            min(waited_ms, now_ms - self._heard_ms.get(i, 0)) for i in responsive.intersection(signers)
+        )
+        are_gone = all(ms >= self._patience_ms for ms in silent_ms)
+        return are_gone and len(responsive.difference(signers)) >= self._group.w
+
+    @property
+    def _patience_ms(self) -> int:
+        return GONE_AFTER_MS + 2 * self.round_trip_ms
 
     def _responsive(self) -> set[int]:
-        now_ms, patience_ms = self._context.now_ms, GONE_AFTER_MS + 2 * self.round_trip_ms
-        return {i for i in self.awake() if now_ms - self._asked_ms.get(i, now_ms) < patience_ms}
+        now_ms = self._context.now_ms
+        return {i for i in self.awake() if now_ms - self._asked_ms.get(i, now_ms) < self._patience_ms}
 
     def choose_signers(self) -> tuple[int, ...]:
         """Return the t members that are likely to sign soonest. Raise Refusal if fewer are awake."""

@@ -291,7 +291,7 @@ class Rounds:
     def _waits_for_stopped[R: Reply](self, answers: Answers[R], elapsed_ms: int) -> bool:
         # After a stall of the host itself, the last reply may only be next in its queue.
         lags = elapsed_ms >= max(answers.took_ms.values(), default=0) + LAG_MS
-        return lags and self._members.can_replace(answers.waiting)
+        return lags and self._members.can_replace(answers.waiting, elapsed_ms)
 
     def _is_hopeless[R: Reply](self, answers: Answers[R], need: int, reachable: Iterable[int]) -> bool:
         expected = answers.waiting.intersection(reachable)

@@ -594,7 +594,7 @@ def test_every_option_is_in_force(net: Net) -> None:
         "ROUTER_MANDATORY": 1,
         "ROUTER_HANDOVER": 0,
     }
-    dealing = {"IMMEDIATE": 1, "RECONNECT_IVL": 200, "RECONNECT_IVL_MAX": 5000, "CONNECT_TIMEOUT": 5000}
+    dealing = {"IMMEDIATE": 1, "RECONNECT_IVL": 200, "RECONNECT_IVL_MAX": 1000, "CONNECT_TIMEOUT": 5000}
     assert {o.name: v for o, v in ROUTER_OPTIONS.items()} == {
         **wanted,
         **router,

@@ -53,6 +53,16 @@ def test_a_stopped_signer_is_awaited_only_once_and_not_until_its_report_expires(
     assert shop.hang_ups == [True] and not shop.channel.must_close
 
 
+def test_a_last_message_of_a_stopped_signer_does_not_prolong_the_wait():
+    shop = Shop().accept()
+    invoice, signer = shop.invoice(MSAT), shop.channel.next_signers.ids[0]
+    shop.stop(shop.node_names[signer])
+    shop.peer.pay(invoice.invoice, shop.blocks.tip + 147)
+    shop.run(ms=100)
+    shop.hosted().parts.members.hear(signer)
+    assert shop.run(lambda: shop.hang_ups, ms=GONE_AFTER_MS + 1_000)
+
+
 def test_a_signer_that_misses_one_order_keeps_its_place():
     shop, missed = Shop().accept(), []
     signer = shop.channel.next_signers.ids[0]
