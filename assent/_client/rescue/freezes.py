@@ -125,7 +125,7 @@ def _approved_sats(node: Node, wallets: Sequence[NodeWallet]) -> dict[str, int |
         with suppress(
             ClusterError
         ):  # a running node of another release takes the freeze, but gives no status
-            reported = {member.wallet: member.approved_sats for member in node.status().channels}
+            reported = {member.wallet: member.approved_sats for member in node.status().channels or ()}
     return {name: reported.get(name) for name in names}
 
 

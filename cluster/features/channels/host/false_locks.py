@@ -5,12 +5,13 @@ Only the nodes' owners can end that, by suspending and resuming the client. Any 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container
+from collections.abc import Collection
 
 from msgspec.structs import replace
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.shelves import Shelves
+from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.protocol.false_locks import FALSE_LOCK, MAX_NAMED, false_lock
 from cluster.features.channels.protocol.payments import AddInvoices, SignInvoices
 from cluster.protocol.machine.step import Notice
@@ -38,7 +39,7 @@ class FalseLocks:
         """Return True if this client's invoices are neither signed nor paid."""
         return any(lock.client == client for lock in self._shelf.open.values())
 
-    def names(self, suspended: Container[bytes]) -> tuple[str, ...]:
+    def names(self, suspended: SuspendedClients) -> tuple[str, ...]:
         """Return the stopped clients that the owners have neither suspended nor removed."""
         roster = self._context.roster
         clients = (lock.client for lock in self._shelf.open.values() if lock.client not in suspended)
