@@ -37,12 +37,16 @@ _WILDCARDS = ("0.0.0.0:", "[::]:")
 
 @dataclass(frozen=True, slots=True)
 class Invitation:
-    """The address that peers call and the local one, or else the `peer` to call. Empty values mean the default."""
+    """The address that peers call and the local one, or else the `peer` to call. Empty values mean the default.
+
+    A host that listens also calls `called_back`, and so has its address for the channel.
+    """
 
     address: str = ""
     bind: str = ""
     peer: Peer | None = None
     sats: int | None = None
+    called_back: Peer | None = None
 
 
 class Accepting(Struct, frozen=True, kw_only=True):
@@ -96,10 +100,13 @@ def accept_channels(
     status = link.demand()
     _amount_sats(status.acceptance.rule, invitation.sats)
     check_opening(link, status)
-    taker = Taker(None if invitation.peer is None else invitation.peer.node_id, we_fund=False)
+    peer = invitation.peer or invitation.called_back
+    taker = Taker(None if peer is None else peer.node_id, we_fund=False)
     if needs_book(link, status, client.keys.identity().public, size, taker):
         check_can_deal(client, link, status, size)
     keep(client.party, fresh=True)
+    if invitation.called_back is not None:
+        _change(link, AcceptChannels(invitation.called_back.address, peer=invitation.called_back.node_id))
     asked = _request(link, status, invitation)
     status = ensure_book(client, link, _change(link, asked), size, taker)
     account, address = status.acceptance, "" if invitation.peer else asked.address

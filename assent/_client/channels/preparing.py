@@ -31,7 +31,7 @@ from assent._client.channels.mainnet import check_opening
 from assent._client.channels.opening_errors import opening_error
 from assent._client.channels.peers import Peer
 from assent._client.channels.reserve import Choice, Reserve, reserve_for, stored_reserve
-from assent._client.channels.savings import Moves, Savings
+from assent._client.channels.savings import Moves, Savings, check_exit_rate, worth_moving_sats
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.fees import Fee, choose_rate
 from assent.events import Event, Level
@@ -41,18 +41,12 @@ from cluster.features.channels.protocol.orders import NOT_READY
 from cluster.features.channels.protocol.requests import TRIAL_RUNS, Request, Status, TryChannel
 from cluster.protocol.requests.channel_results import ChannelPhase
 from policy.judging.channel_tags import EXIT_COIN
-from policy.profile.wording import rate, sats
+from policy.profile.wording import sats
 from taproot.choose import Draft
 
 __all__ = ["Opening", "Preparation"]
 
 _TRIAL_S, _REMIND_EVERY_S, _TRIAL_LIFE_MS = 180.0, 30.0, 600_000
-
-_MAX_UNSEEN_RATE_KVB = 100_000
-"""The highest exit rate for which savings move unattended. The host names the rate, and could empty them with it."""
-
-_LEAST_MOVE_VB = 3_000
-"""A move is at least the fee for this size, about 20 times its own, since policies limit the share of the fee."""
 
 _SHORT = frozenset({"insufficient-funds", "no-exit-coin"})
 
@@ -359,19 +353,13 @@ class Preparation:
         choice = self._choose(reserve)
         if choice is None or not choice.missing_sats:
             return None
-        return choice._replace(missing_sats=max(choice.missing_sats, _LEAST_MOVE_VB * self._rate() // 1000))
+        return choice._replace(missing_sats=worth_moving_sats(choice.missing_sats, self._rate()))
 
     def _offer(self, choice: Choice, reserve: Reserve) -> Callable[[], None] | None:
         opening, savings = self._opening, self._opening.savings
         assert savings is not None
         assert self._moves is not None
-        if reserve.rate_kvb > _MAX_UNSEEN_RATE_KVB and self._command.confirm is None:
-            raise Refused(
-                f"no coins moved: the host says that exit_rate is {rate(reserve.rate_kvb)}, and above "
-                f"{rate(_MAX_UNSEEN_RATE_KVB)} you must confirm the move of {sats(choice.missing_sats)}; check the "
-                "members' policies, and run this command at a terminal",
-                code="not-confirmed",
-            )
+        check_exit_rate(self._command, reserve.rate_kvb, choice.missing_sats)
         sums = opening.amount_sats, choice.fee_sats, reserve.receiving_sats, choice.missing_sats
         self._wallet.progress(
             MovePlanned(f"{opening.peer.node_id.hex()} at {opening.peer.address}", *sums, savings.name)

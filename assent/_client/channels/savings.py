@@ -29,10 +29,16 @@ from cluster.errors import ChainError, Refused, UsageError, Waiting
 from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from policy.profile.named_wallets import WALLET
-from policy.profile.wording import sats
+from policy.profile.wording import rate, sats
 from taproot import RECEIVE, WalletPath
 
-__all__ = ["Move", "Moves", "Savings", "savings_of"]
+__all__ = ["Move", "Moves", "Savings", "check_exit_rate", "savings_of", "worth_moving_sats"]
+
+_MAX_UNSEEN_RATE_KVB = 100_000
+"""The highest exit rate for which savings move unattended. The host names the rate, and could empty them with it."""
+
+_LEAST_MOVE_VB = 3_000
+"""A move is at least the fee for this size, about 20 times its own, since policies limit the share of the fee."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +61,22 @@ def savings_of(wallet: SyncedWallet, name: str | None, agrees: Callable[[], bool
     if not name or wallet_of(book, name).charter.wallet_id == wallet.ledger.wallet_id:
         raise UsageError("--from must name another wallet than the channel's own", code="conflicting-options")
     return Savings(name)
+
+
+def worth_moving_sats(missing_sats: int, rate_kvb: int) -> int:
+    """Return the amount to move for `missing_sats` at this fee rate."""
+    return max(missing_sats, _LEAST_MOVE_VB * rate_kvb // 1000)
+
+
+def check_exit_rate(command: PaymentCommand, rate_kvb: int, amount_sats: int) -> None:
+    """Raise Refused if the host names a high exit rate, and nobody will confirm the move that it causes."""
+    if rate_kvb > _MAX_UNSEEN_RATE_KVB and command.confirm is None:
+        raise Refused(
+            f"no coins moved: the host says that exit_rate is {rate(rate_kvb)}, and above "
+            f"{rate(_MAX_UNSEEN_RATE_KVB)} you must confirm the move of {sats(amount_sats)}; check the "
+            "members' policies, and run this command at a terminal",
+            code="not-confirmed",
+        )
 
 
 @dataclass(frozen=True, slots=True)

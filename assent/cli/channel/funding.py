@@ -34,9 +34,9 @@ from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import is_started_by_hand, paying, unpaid_on_usage_error
 from assent.cli.prompts import confirmed_by_user
 
-__all__ = ["FundingOptions", "funding", "funding_options"]
+__all__ = ["MOVE_WAIT_S", "FundingOptions", "funding", "funding_options"]
 
-_MOVE_WAIT_S = 2 * 3_600
+MOVE_WAIT_S = 2 * 3_600
 
 _source_option = click.option(
     "--from",
@@ -93,7 +93,7 @@ def funding_options(command: Callable[..., None]) -> Callable[..., None]:
                 wallet=given.pop("wallet"),
                 source=given.pop("source"),
                 wait_s=duration_s(given.pop("wait"), "--wait", zero=True),
-                move_wait_s=None if is_timed else _MOVE_WAIT_S,
+                move_wait_s=None if is_timed else MOVE_WAIT_S,
                 book=book_size(given.pop("payments_a_day"), given.pop("bits")),
                 tries_peer=not given.pop("no_trial"),
                 fee=fee_of(given.pop("fee"), given.pop("within")),

@@ -73,6 +73,11 @@ class Inviter:
         is_due = wallet.log.leads and wallet.context.turn.now.wall_ms < setting.called_until_ms
         return dict([setting.called]) if setting.called and is_due else {}
 
+    def address_of(self, peer: bytes) -> str:
+        """Return the address that a client last gave for an invited peer, however long ago, or ""."""
+        called = self.setting.called
+        return called[1] if called is not None and called[0] == peer else ""
+
     def obstacle(self) -> Refusal | None:
         """Return why no offer can be judged now."""
         if self._shelf.open.get(_KEY, _DEFAULT).is_off:

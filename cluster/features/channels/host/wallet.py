@@ -154,7 +154,7 @@ class HostedWallet:
     def take_offer(self, talk: Talk, offer: wire.OpenChannel) -> None:
         """Start to judge a peer's `open_channel`."""
         peer = talk.connection.peer
-        address = self.peers().get(peer, "")
+        address = self.peers().get(peer) or self.inviter.address_of(peer)
         note = Note(self.parts.context.turn.random(), peer, offer.sats, we_fund=False, address=address)
         hosted = Hosted(self.parts, note)
         workers = self._channels[hosted.id] = ChannelWorkers(
