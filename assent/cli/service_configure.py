@@ -22,6 +22,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.events import Level
 from chain.connector import join_address
 from cluster.errors import ClusterError, ConfigError
+from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from policy.profile.wording import duration
@@ -40,6 +41,10 @@ __all__ = ["configure"]
     help="Turn on the HTTP API, at this port or IP:PORT (default: 127.0.0.1:8733).",
 )
 @click.option("--public", metavar="URL", help="Turn on the public listener, behind a proxy at this URL.")
+@click.option(
+    "--price", metavar="AMOUNT", help="Sell passes for the pages under /paid at this price, like 500sat."
+)
+@click.option("--address", metavar="NAME", help="Add the Lightning address NAME@ your domain, like tips.")
 @click.option("--webhook", metavar="URL", help="Send events to this URL too, and print its new secret.")
 @click.option(
     "--batch-every", metavar="DURATION", help="How long to collect payments for a batch, like 10min."
@@ -54,9 +59,10 @@ def configure(call: Call, **changes: str | None) -> None:
     Examples:
       assent service configure --http
       assent service configure --webhook https://shop.example/hooks
-      assent service configure
+      assent service configure --public https://news.example --price 500sat --address tips
     """
-    client = call.locate("client")
+    # A new receiver needs no passphrase for its settings, and becomes a member when its service starts.
+    client = call.locate("client", may_be_pending=changes["webhook"] is None)
     with _kept(call, client) if changes["webhook"] is not None and uses_store(client) else nullcontext():
         settings = configure_service(client, **changes)
     if fault := _wallet_fault(client, settings):
@@ -81,7 +87,8 @@ def _kept(call: Call, client: DataDir) -> AbstractContextManager[None]:
 
 
 def _wallet_fault(client: DataDir, settings: ServiceSettings) -> ConfigError | None:
-    if (public := settings.public) and (public.paywall or public.addresses):
+    public = settings.public
+    if public and (public.paywall or public.addresses) and not exists(client.pending_file):
         from assent._client.channels.host_link import channel_wallet
 
         try:

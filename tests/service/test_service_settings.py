@@ -292,3 +292,28 @@ def test_a_value_stays_out_of_an_error_in_any_words(text, monkeypatch):
     with pytest.raises(SettingsError) as raised:
         parse_service_config(text, "service.yaml")
     assert "123456" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    "before",
+    ["", "public:\n  url: https://a.example\n  paywall:\n    - path: /free # kept\n      price: 900sat\n"],
+)
+def test_a_price_and_an_address_need_no_editor_and_a_repeat_adds_none(
+    datadir: DataDir, configure: Configure, monkeypatch: pytest.MonkeyPatch, before: str
+) -> None:
+    monkeypatch.setattr("assent.cli.service_configure._wallet_fault", lambda *_: None)
+    write_private(service_file(datadir), before.encode())
+    configure("--public", "https://news.example", "--price", "500sat", "--address", "tips")
+    configure("--price", "700sat", "--address", "tips")
+    configure("--address", "ann")
+    stored = service_file(datadir).read_text()
+    for words in (("--price", "5"), ("--price", "1sat}, {"), ("--address", "A B")):
+        assert configure(*words, fails=2)["error"]["code"] == "invalid-setting"
+    assert service_file(datadir).read_text() == stored and ("# kept" in stored) == bool(before)
+    public = read_service_config(datadir).public
+    assert public is not None and [address.name for address in public.addresses] == ["tips", "ann"]
+    assert [(it.path, it.sats) for it in public.paywall] == [("/free", 900)] * bool(before) + [("/paid", 700)]
+
+
+def test_a_price_needs_the_sites_url(configure: Configure) -> None:
+    assert configure("--price", "500sat", fails=2)["error"]["code"] == "missing-option"

@@ -11,7 +11,15 @@ from collections.abc import Sequence
 import yaml
 from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode
 
-__all__ = ["is_mapping_at", "with_item", "with_value", "without_item", "without_key"]
+__all__ = [
+    "is_mapping_at",
+    "with_inner_item",
+    "with_inner_value",
+    "with_item",
+    "with_value",
+    "without_item",
+    "without_key",
+]
 
 
 def is_mapping_at(text: str, key: str) -> bool:
@@ -44,6 +52,23 @@ def with_item(text: str, key: str, entries: Sequence[str]) -> str:
     if _is_plain_file(root, [key]):
         return _with_lines(text, [f"{key}:", *(f"  {line}" for line in lines)])
     return with_value(text, [key], f"[{inline}]")
+
+
+def with_inner_item(text: str, section: str, key: str, entries: Sequence[str]) -> str:
+    """Like `with_item`, for the list `key` in the top-level mapping `section`."""
+    inline = f"{{{', '.join(entries)}}}"
+    if (items := _child(_child(_root(text), section), key)) is None:
+        return with_value(text, [section, key], f"[{inline}]")
+    return _extended(text, items, inline, [f"- {inline}"])
+
+
+def with_inner_value(text: str, section: str, key: str, index: int, field: str, value: str) -> str:
+    """Return `text` with a new scalar for a `field` that one item of such a list has."""
+    items = _child(_child(_root(text), section), key)
+    assert items is not None
+    old = _child(items.value[index], field)
+    assert old is not None
+    return text[: old.start_mark.index] + value + text[old.end_mark.index :]
 
 
 def without_key(text: str, key: str) -> str:

@@ -21,7 +21,13 @@ from assent._client.settings.service_config import (
     read_service_text,
     service_file,
 )
-from assent._client.settings.yaml_edit import is_mapping_at, with_item, with_value
+from assent._client.settings.yaml_edit import (
+    is_mapping_at,
+    with_inner_item,
+    with_inner_value,
+    with_item,
+    with_value,
+)
 from chain.connector import join_address
 from cluster.errors import ClusterError, ConfigError, UsageError
 from cluster.io.presence import exists
@@ -54,6 +60,9 @@ RESTART_ADVICE = (
 )
 
 _HEAD = "# Settings of the wallet service (`assent pages config`). It reads them when it starts.\n"
+_PAID = "/paid"
+"""The path for which the shipped Caddyfile asks for a pass."""
+
 _SECRET_BYTES = 32
 _LOCK_WAIT_S = 60
 
@@ -104,6 +113,8 @@ def configure_service(
     webhook: str | None = None,
     batch_every: str | None = None,
     public: str | None = None,
+    price: str | None = None,
+    address: str | None = None,
 ) -> ServiceSettings:
     """Make the given changes to a client's service.yaml, all or none, and return its settings.
 
@@ -113,6 +124,8 @@ def configure_service(
         webhook: the URL of an endpoint to add, with a new secret.
         batch_every: a duration with its unit.
         public: the URL at which a reverse proxy serves the public listener.
+        price: what a pass for the pages under /paid costs.
+        address: the part before the @ of a Lightning address to add.
 
     Raises:
         ConfigError: the file is invalid, or the directory is not a client's.
@@ -129,6 +142,10 @@ def configure_service(
         edits["http"] = partial(_with_http, address=http)
     if public is not None:
         edits["public"] = partial(_with_public, url=_scalar(public))
+    if price is not None:
+        edits["price"] = partial(_with_price, price=_scalar(price))
+    if address is not None:
+        edits["address"] = partial(_with_address, name=address)
     if batch_every is not None:
         edits["batch_every"] = partial(with_value, keys=["batch_every"], value=_scalar(batch_every))
     if webhook is not None:
@@ -191,6 +208,25 @@ def _with_public(text: str, url: str) -> str:
     if is_mapping_at(text, "public"):
         return with_value(text, ["public", "url"], url)
     return with_value(text, ["public"], f"{{url: {url}}}")
+
+
+def _with_price(text: str, price: str) -> str:
+    paths = [known.path for known in _public(text, "--price").paywall]
+    if _PAID in paths:
+        return with_inner_value(text, "public", "paywall", paths.index(_PAID), "price", price)
+    return with_inner_item(text, "public", "paywall", [f"path: {_PAID}", f"price: {price}"])
+
+
+def _with_address(text: str, name: str) -> str:
+    if any(known.name == name for known in _public(text, "--address").addresses):
+        return text
+    return with_inner_item(text, "public", "addresses", [f"name: {_scalar(name)}"])
+
+
+def _public(text: str, option: str) -> PublicConfig:
+    if (public := parse_service_config(text, "").public) is None:
+        raise UsageError(f"{option} needs your site's URL; add --public URL", code="missing-option")
+    return public
 
 
 def _scalar(text: str) -> str:

@@ -25,7 +25,7 @@ _FIRST_COMMAND = {
     "person": "`assent pending` lists what waits for your answer",
     "client": "`assent wallet take` fetches the wallets",
     "viewer": "`assent receive` shows an address",
-    "receiver": "`assent service configure --public URL` begins its settings (`assent pages sell-a-page`)",
+    "receiver": "`assent service configure --public URL --price AMOUNT` sets its prices (`assent pages sell-a-page`)",
     "node": (
         "it gets its share by itself. Once `assent member list` says so, print its sheet from `assent backup show "
         "--sheet sheet.html` and keep that with its seed phrase, which no older backup serves"
