@@ -35,6 +35,7 @@ from cluster.errors import Refused, StateError, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.requests import MAX_BOOKS
 from cluster.io.presence import exists, is_dir, is_symlink
+from cluster.process.config import read_config
 from lightning.book import MAX_BITS
 from policy.profile.channels import BOOK_BITS
 
@@ -66,6 +67,11 @@ __all__ = ["deal", "upload"]
     metavar="KEY",
     help="The dealing key that `assent channel setup` prints, for a device that does not know the wallet.",
 )
+@click.option(
+    "--as-client",
+    is_flag=True,
+    help="With --key, on a node's computer: deal as its client, such as office-client, and not as the node.",
+)
 def deal(
     call: Call,
     *,
@@ -75,6 +81,7 @@ def deal(
     count: int,
     out: Path | None,
     key: str,
+    as_client: bool,
 ) -> None:
     """Make a book, the locked secrets that one channel uses up, and upload it to the host.
 
@@ -92,11 +99,13 @@ def deal(
         raise UsageError(
             "give --key with --out and without --wallet; --out takes one book", code="conflicting-options"
         )
+    if as_client and not key:
+        raise UsageError("--as-client needs --key and --out", code="conflicting-options")
     size = book_size(payments_a_day, bits)
     if out is None:
         _deal_and_upload(call, wallet, size, count)
     else:
-        _deal_into(call, out, wallet, key, size)
+        _deal_into(call, out, wallet, key, size, as_client=as_client)
     call.output.talk(LIMITS)
 
 
@@ -148,7 +157,7 @@ def _check_new(out: Path) -> None:
         raise StateError(f"{out.parent}: no such folder; check the path", code="folder-missing")
 
 
-def _deal_into(call: Call, out: Path, wallet: str, key_text: str, size: BookSize) -> None:
+def _deal_into(call: Call, out: Path, wallet: str, key_text: str, size: BookSize, *, as_client: bool) -> None:
     datadir = call.locate("client")
     network = datadir.network
     key = (
@@ -163,7 +172,8 @@ def _deal_into(call: Call, out: Path, wallet: str, key_text: str, size: BookSize
             f"warning: members refuse this book unless their policies have `book_bits: {bits}` or more"
         )
     seed = call.unlock(datadir)
-    dealer = seed.keys(network).identity()
+    is_beside = as_client and read_config(datadir).role == "node"
+    dealer = (seed.keys(network).beside("client") if is_beside else seed.keys(network)).identity()
     seed.wipe()
     with unfinished_book(out.parent, bits) as file:
         book = book_info(deal_book(file, network, key, size, dealer, call.output.report), None)

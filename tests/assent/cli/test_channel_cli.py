@@ -24,6 +24,7 @@ from assent.cli.commands import run
 from cluster.errors import PeerError, UsageError
 from cluster.features.channels.protocol.group import group_of
 from cluster.io.storage.datadir import DataDir
+from cluster.process.party import unseal_seed
 from cluster.protocol.members.copies import open_backup
 from cluster.signer.node.recovery.recovering import recovery_records
 from lightning.dealing import Book
@@ -165,6 +166,17 @@ def test_a_signer_that_knows_only_the_key_deals_a_book(home, at_home):
     assert "while it deals" in at_home.said
     Path("one.book").write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
     assert at_home("channel", "upload", "one.book", *PASS, fails=2) == "invalid-book"
+
+
+def test_a_nodes_computer_deals_as_its_unused_client(home, at_home):
+    at_home("init", "--role", "node", "--name", "office", "--kdf-memory", "19", *PASS, at="office")
+    key = dealing_key(home.channels)
+    at_home(
+        "channel", "deal", "--as-client", "--key", key, "--out", "two.book", "--bits", "9", *PASS, at="office"
+    )
+    book = Book.read(Path("two.book").read_bytes(), "regtest", group_of(home.channels).key)
+    seed = unseal_seed(DataDir(Path("office"), "regtest"), Path(PASS[1]).read_bytes().rstrip())
+    assert book.header.dealer == seed.beside("client").keys("regtest").identity().public
 
 
 def test_a_node_only_approves_forced_closes_of_its_own_channels(home, at_home):
