@@ -30,7 +30,7 @@ GROUPS = {
     "Set up and run a device": {
         "demo": Entry("demo:demo", "Run a whole cluster on this machine with test coins."),
         "start": Entry("start:start", "Create a wallet here and invite the other devices."),
-        "join": Entry("joining.join:join", "Join a wallet with an invitation from another device."),
+        "join": Entry("join:join", "Join a wallet with an invitation from another device."),
         "run": Entry("device_run:device_run", "Start this device's node, coordinator and wallet service."),
         "stop": Entry("device_run:stop", "Stop this device's processes."),
         "notify": Entry("notify:notify", "Choose where this device sends notifications."),

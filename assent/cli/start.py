@@ -10,21 +10,29 @@ import click
 
 from assent._device.joining.prepare import setup_datadir
 from assent._device.joining.relay import air_gapped_names
-from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, WalletOptions, start_wallet
+from assent._device.joining.start import (
+    DEFAULT_PORT,
+    DEFAULT_WALLET,
+    WalletOptions,
+    not_for_seller,
+    start_wallet,
+)
 from assent._device.joining.tiers import TiersChosen
 from assent._device.phone.access import stored_gateway
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.drive.folder_relay import out_option
+from assent.cli.joining.answers import chain_option, name_option, show_result
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
-from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.joining.through_folder import FolderOwner
 from assent.cli.notify import offer_notifications
 from assent.cli.options import kdf_memory_option
+from assent.cli.selling import selling
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER
 from cluster.features.pairing.protocol.planning import LEAST_TREASURERS, SET_UPS
+from cluster.features.pairing.protocol.set_ups import SELLER
 from cluster.features.pairing.protocol.tiers import TIERS
 
 __all__ = ["start"]
@@ -38,8 +46,8 @@ __all__ = ["start"]
     type=click.Choice(list(SET_UPS)),
     help=(
         "Who owns the devices: one person (solo), one person whose largest payments need an air-gapped signer "
-        "(tiers), a couple, a company or a shop. This selects each "
-        f"device's built-in policy (default: {ONE_OWNER})."
+        "(tiers), a couple, a company, a shop, or a seller of web pages, who also gets a channel wallet and a "
+        f"receiver. This selects each device's built-in policy (default: {ONE_OWNER})."
     ),
 )
 @click.option("--wallet", default="", metavar="NAME", help=f"Name of the wallet (default: {DEFAULT_WALLET}).")
@@ -102,6 +110,8 @@ __all__ = ["start"]
     metavar="AMOUNT",
     help="With --set-up tiers: above this the air-gapped signer must sign, such as 0.1btc (default: ask).",
 )
+@name_option
+@chain_option
 @out_option
 @phone_options
 @kdf_memory_option
@@ -119,6 +129,8 @@ def start(
     offline: tuple[str, ...],
     small_up_to: str,
     offline_above: str,
+    name: str,
+    chain: str,
     out: Path | None,
     phones: PhoneOptions,
     kdf_memory: int | None,
@@ -140,7 +152,7 @@ def start(
     Examples:
       assent start
       assent start --set-up tiers --app --network signet
-      assent start --set-up couple --phone
+      assent start --set-up seller --name home --chain http://127.0.0.1:8332
       assent start --network mainnet --rescue-to bc1q...
     """
     options = WalletOptions(
@@ -148,7 +160,7 @@ def start(
         small_up_to, offline_above,
     )  # fmt: skip
     try:
-        _start(call, options, out, phones, kdf_memory)
+        _start(call, options, out, phones, kdf_memory, name, chain)
     except TiersChosen as chosen:
         has_phone = phones.wanted or click.confirm("Is one of the devices a phone?", default=True, err=True)
         if out is None:
@@ -163,6 +175,7 @@ def start(
             replace(phones, wanted=has_phone),
             kdf_memory,
             chosen.name,
+            chain,
         )
 
 
@@ -172,12 +185,15 @@ def _start(
     out: Path | None,
     phones: PhoneOptions,
     kdf_memory: int | None,
-    name: str = "",
+    name: str,
+    chain: str,
 ) -> None:
-    network, owner = call.network or "regtest", TerminalOwner(call)
+    network, owner = call.network or "regtest", TerminalOwner(call, name)
     options.check(network)  # before the phone options, which may prompt
+    if options.set_up == SELLER and phones.wanted:
+        raise not_for_seller()
     datadir = setup_datadir(call.datadir, network)
-    carrier = None if out is None else FolderOwner(call, datadir, out)
+    carrier = None if out is None else FolderOwner(call, datadir, out, name)
     if carrier and not (options.offline or options.set_up == TIERS or air_gapped_names(datadir)):
         raise UsageError("--out is for an air-gapped signer; name it with --offline", code="missing-option")
     gateway = phones.choose(call.output, network, stored_gateway(datadir.beside("coordinator")))
@@ -189,11 +205,13 @@ def _start(
             options,
             carrier or owner,
             report,
+            selling(call, chain),
             gateway=gateway,
             kdf_memory_mib=kdf_memory,
-            name=name,
         )
-    show_wallet(call.output, result)
+    if result.channels:
+        return
+    show_result(call, result, chain)
     if carrier:
         carrier.finish()
     offer_notifications(call, result.datadir)

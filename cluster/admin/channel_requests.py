@@ -28,7 +28,8 @@ class ApproveHost(Request[HostApproved], frozen=True, tag="approve-host"):
 class MemberNeeds(Struct, frozen=True):
     """`dealers` are those that the owner may name, and `terms_fault` says why the owner may set no terms, or is "".
 
-    `local_place` is the member's index if the whole cluster is on one machine.
+    `local_place` is the member's index if the whole cluster is on one machine. The built-in policy trusts the
+    client `proposer` to deal.
     """
 
     has_backend: bool
@@ -37,6 +38,7 @@ class MemberNeeds(Struct, frozen=True):
     terms_fault: str
     is_given_up: bool
     local_place: int | None = None
+    proposer: str = ""
 
 
 class GetMemberNeeds(Request[MemberNeeds], frozen=True, tag="member-needs"):

@@ -82,7 +82,7 @@ def owner(world):
 
 
 def add_receiver(owner):
-    add, join, approve = steps(SELL, "1.", 3)
+    add, join, approve = steps(SELL, "With a running cluster", 3)
     assert join.startswith("join INVITATION") and approve.startswith("member approve")
     inviter = owner.starts("home", add)
     compare(inviter, newcomer := owner.joins("web", invitation_on(inviter)))
@@ -98,15 +98,15 @@ def add_receiver(owner):
 def test_a_web_server_that_cannot_spend_sells_a_page_and_has_an_address(owner, world, shop, tmp_path):
     policies = [owner.cluster.node(name).policies() for name in owner.cluster.nodes]
     add_receiver(owner)
-    configure, start = steps(SELL, "2.", 2)
+    configure, start = steps(SELL, "3.", 2)
     told = owner.runs("web", configure.replace(SITE, "http://127.0.0.1:1"))
     with publisher(tmp_path, world, "web") as site:
         assert str(site.settings) in told
-        site.configure(**yaml.safe_load(policy(SELL, "2."))["public"])
+        site.configure(**yaml.safe_load(policy(SELL, "Keep it running"))["public"])
         owner.runs("web", start)
-        [install] = steps(SELL, "3.", 1)
+        [install] = steps(SELL, "4.", 1)
         assert CADDYFILE.read_text() in warm.run([*PROGRAM, *install.partition("|")[0].split()]).stdout
-        [path] = re.findall(rf"\$ curl -i {SITE}(\S+)", section(SELL, "3."))
+        [path] = re.findall(rf"open `{SITE}(\S+)`", section(SELL, "4."))
         assert site.get(path).status == 402
         with running_reader(tmp_path, site.port, shop) as reader:
             status, text, header = reader("get", site.url + path)
@@ -197,7 +197,7 @@ def test_it_is_recovered_from_its_seed_phrase_with_its_receipts(world, tmp_path)
     assert restored.code == 0 and "Restored receiver web." in restored.talk, restored
     settings = service_file(DataDir(cluster.datadir("web"), "regtest"))
     settings.touch(0o600)
-    settings.write_text(policy(SELL, "2.").replace(SITE, "http://127.0.0.1:1"))
+    settings.write_text(policy(SELL, "Keep it running").replace(SITE, "http://127.0.0.1:1"))
     assert len(cluster.run("web", "invoice", "list", passphrase=True).need()["invoices"]) == 2
     assert cluster.run("web", "status", passphrase=True).need()["held"] == []
 

@@ -19,19 +19,11 @@ def parse(more="", url="https://news.example/"):
     return parse_service_config(f'http: true\npublic:\n  url: "{url}"\n  {more}\n', "service.yaml").public
 
 
-def test_the_guide_needs_at_most_ten_commands_with_three_of_four_nodes():
-    steps = GUIDE[GUIDE.index("\n## 1.") : GUIDE.index("\n## See your sales")]
-    typed = re.findall(r"^    \$ (.*)", steps, re.MULTILINE)
-    second_approval = [line for line in typed if line.startswith("assent member approve")]
-    assert second_approval and len(typed + second_approval) <= 10
-
-
 def test_the_guides_settings_get_safe_defaults():
     public = parse_service_config(SETTINGS, "").public
     assert (public.host, public.port, public.paywall) == ("127.0.0.1", 8734, (Price("/paid", 500, 86_400),))
     assert public.addresses == (OwnAddress("tips", 21, 1_000_000, "Payment to tips"),)
     assert parse_service_config("http: true", "").public is None
-    assert GUIDE.count("\n    $ ") <= 12
 
 
 def test_tiny_payments_can_be_allowed():

@@ -126,6 +126,11 @@ class Device:
         )
 
     @property
+    def signer(self) -> Callable[[bytes], bytes]:
+        """The function that signs the owner's commands to this device's node."""
+        return self.seed.keys(self.datadir.network).identity().sign
+
+    @property
     def client_file(self) -> bytes:
         """The public key file of the client that this computer adds when it joins. Its key derives from the node's."""
         seed, network = self.seed_of("client"), self.datadir.network

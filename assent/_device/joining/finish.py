@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Thread
@@ -20,6 +21,7 @@ from assent.events import Progress
 from assent.node import Node
 from cluster.admin.pending import WalletProposed
 from cluster.errors import ClusterError, StateError
+from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.keygen import (
     DECLINED,
     Approve,
@@ -40,9 +42,18 @@ from cluster.io.storage.files import write_private
 from cluster.process.party import opened
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.journal import AddressRecord
+from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
 
-__all__ = ["PairedWallet", "finish_wallet"]
+__all__ = [
+    "FinishSelling",
+    "PairedWallet",
+    "concurrently",
+    "finish_wallet",
+    "follow_keygen",
+    "paired_client",
+    "propose",
+]
 
 PROPOSAL_LIFE_S = 24 * 3600
 POLL_S = 0.1
@@ -65,6 +76,12 @@ class PairedWallet:
     """The backup as a page to print, or None on an approver's device."""
     second_host: str = ""
     """On a first device that serves phones, the computer to which their owners have yet to connect them."""
+    channels: str = ""
+    """The name of a seller's channel wallet. `Seller.show_wallets` has then shown the result."""
+
+
+type FinishSelling = Callable[[Device, CheckedPlan, Invitation, bool], PairedWallet]
+"""Takes the place of `finish_wallet` for a plan that `sells`. The last argument is True on the first device."""
 
 
 def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:
@@ -77,77 +94,99 @@ def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, propos
         report(StartingProcesses())
         in_background(report, device.datadir, device.passphrase)
     report(GeneratingKey(tuple(node.name for node in plan.roster.nodes)))
-    return _concurrently(
-        lambda: _follow_keygen(device, plan, report),
-        lambda: _propose(device, plan, report) if proposes else None,
+    node, keygen = Node(device.datadir), Keygen(plan)
+    made: list[Wallet] = []
+
+    def approve(subject: bytes) -> None:
+        node.approve(subject.hex(), device.signer)
+
+    concurrently(
+        lambda: made.append(follow_keygen(device, keygen, report, approve, lambda: None)),
+        lambda check: propose(device, plan, plan.charter, report) if proposes else None,
     )
+    backup = device.datadir.backup_file(keygen.wallet_name)
+    address, sheet = first_address(made[0]), write_first_sheet(backup)
+    return PairedWallet(keygen.wallet_name, device.name, device.datadir, address, backup, sheet=sheet)
 
 
-def _concurrently(background: Callable[[], PairedWallet], foreground: Callable[[], None]) -> PairedWallet:
-    """Run both functions at once and return `background`'s result. It runs in a daemon thread, so Ctrl-C is prompt."""
-    results: list[PairedWallet | ClusterError] = []
+def concurrently(background: Callable[[], None], foreground: Callable[[Callable[[], None]], None]) -> None:
+    """Run both functions at once. `background` runs in a daemon thread, so Ctrl-C is prompt.
+
+    `foreground` gets a function that raises the error of `background`, if it has failed.
+    """
+    errors: list[ClusterError] = []
 
     def run() -> None:
         try:
-            results.append(background())
+            background()
         except ClusterError as error:
-            results.append(error)
+            errors.append(error)
+        except BaseException:
+            errors.append(StateError("key generation stopped unexpectedly; run this command again"))
+            raise
+
+    def check() -> None:
+        if errors:
+            raise errors[0]
 
     thread = Thread(target=run, daemon=True)
     thread.start()
-    foreground()
+    foreground(check)
     thread.join()
-    result = (
-        results[0] if results else StateError("key generation stopped unexpectedly; run this command again")
-    )
-    if isinstance(result, ClusterError):
-        raise result
-    return result
+    check()
 
 
-def _propose(device: Device, plan: CheckedPlan, report: Progress) -> None:
-    """Propose the wallet through this device's client, resuming an open key generation or retrying a failed one."""
+@contextmanager
+def paired_client(device: Device, report: Progress) -> Iterator[ClientSession]:
+    """Unlock the first device's client."""
     with opened(device.datadir_of("client"), "client") as party:
-        client = ClientSession(report, party, party.keys(device.seed_of("client")), wallets_of_client(party))
-        for subject, charter in tries(plan.charter, plan.roster).items():
+        yield ClientSession(report, party, party.keys(device.seed_of("client")), wallets_of_client(party))
+
+
+def propose(device: Device, plan: CheckedPlan, first: Charter, report: Progress) -> None:
+    """Propose a wallet through this device's client, resuming an open key generation or retrying a failed one."""
+    with paired_client(device, report) as client:
+        for subject, charter in tries(first, plan.roster).items():
             earlier = client.book.proposed.get(subject)
             if earlier is not None and earlier.failed == DECLINED:
                 raise wallet_declined(charter.name)
             if earlier is None or not earlier.failed:
                 if earlier is None or earlier.wallet is None:
                     make_wallet(client, charter, earlier, patience_ms(plan) // 1000, PROPOSAL_LIFE_S)
-                # Every device shows the first address when set-up ends, so `assent receive` must not repeat it.
-                party.append_records(
-                    AddressRecord(time.time_ns() // 1_000_000, 0), wallet_id=charter.wallet_id
-                )
+                if first == plan.charter:
+                    # Every device shows the first address when set-up ends, so `assent receive` must not repeat it.
+                    shown = AddressRecord(time.time_ns() // 1_000_000, 0)
+                    client.party.append_records(shown, wallet_id=charter.wallet_id)
                 return
     raise attempts_exhausted()
 
 
-def _follow_keygen(device: Device, plan: CheckedPlan, report: Progress) -> PairedWallet:
-    """Ask the nodes to generate the wallet's key, using the client on this device.
+def follow_keygen(
+    device: Device,
+    keygen: Keygen,
+    report: Progress,
+    approve: Callable[[bytes], None],
+    check: Callable[[], None],
+) -> Wallet:
+    """Take this device's node through a key generation, and return the wallet as read back from its final backup.
 
-    An unfinished key generation is resumed, and a failed key generation is retried.
+    `approve` gets the digest of a charter that the owner has approved, and `check` may end a wait by raising.
     """
-    node, keygen = Node(device.datadir), Keygen(plan)
-    backup = device.datadir.backup_file(keygen.wallet_name)
+    node, backup = Node(device.datadir), device.datadir.backup_file(keygen.wallet_name)
     while True:
         match keygen.step(_view(node, keygen), time.monotonic_ns() // 1_000_000):
             case Wait(awaited, is_new):
                 if is_new:
                     report(AwaitingKeygen(awaited))
+                check()
                 time.sleep(POLL_S)
             case Approve(subject):
-                node.approve(subject.hex(), device.seed.keys(device.datadir.network).identity().sign)
+                approve(subject)
             case ConfirmBackup():
                 wallet = _store_backup(node, keygen, backup)
                 node.confirm_copy(wallet.wallet_id, wallet.acknowledgement)
             case Finish():
-                address = first_address(_store_backup(node, keygen, backup))
-                sheet = write_first_sheet(backup)
-                return PairedWallet(
-                    keygen.wallet_name, device.name, device.datadir, address, backup, sheet=sheet
-                )
+                return _store_backup(node, keygen, backup)
 
 
 def _view(node: Node, keygen: Keygen) -> NodeView:

@@ -12,7 +12,7 @@ from assent._device.directory.setup_progress import Progress, delete_progress, l
 from assent._device.joining.device import Device
 from assent._device.joining.driver import Driver, begin_pairing, connect, look, notify
 from assent._device.joining.events import InvitationReused, InvitedBy, NameInUse
-from assent._device.joining.finish import PairedWallet, finish_wallet
+from assent._device.joining.finish import FinishSelling, PairedWallet, finish_wallet
 from assent._device.joining.owner import Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.second_coordinator import CoordinatorOffer
@@ -53,7 +53,9 @@ class JoinOptions:
     bind: str = ""
 
 
-def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWallet:
+def join_wallet(
+    options: JoinOptions, owner: Owner, report: Report, finish_selling: FinishSelling
+) -> PairedWallet:
     """Pair this device with the others and wait for the wallet. After an interruption, calling again resumes."""
     if options.socks:
         check_endpoint(f"tcp://{options.socks}")
@@ -81,6 +83,8 @@ def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWal
         plan = _pair(device, progress, owner, report, offer)
         if device.role == "person":
             wallet = await_wallet(device, plan, report)
+        elif plan.sells:
+            wallet = finish_selling(device, plan, invitation, False)
         else:
             wallet = finish_wallet(device, plan, report, proposes=False)
         delete_progress(datadir, role)

@@ -21,7 +21,7 @@ from assent._device.directory.setup_progress import (
 )
 from assent._device.joining.device import Device, name_beside
 from assent._device.joining.driver import Driver, begin_pairing, connect, local_endpoint
-from assent._device.joining.finish import PairedWallet, finish_wallet
+from assent._device.joining.finish import FinishSelling, PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.server import server_process
@@ -36,13 +36,20 @@ from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitatio
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
 from cluster.features.pairing.protocol.pairing import MAX_NAME, check_network
-from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER, CheckedPlan
+from cluster.features.pairing.protocol.plan import (
+    CHANNEL_WALLET,
+    LEAST_THRESHOLD,
+    ONE_OWNER,
+    SELLER_DEVICES,
+    CheckedPlan,
+)
 from cluster.features.pairing.protocol.planning import (
     COMPANY,
     LEAST_TREASURERS,
     PairingSetup,
     RequestedWallet,
 )
+from cluster.features.pairing.protocol.set_ups import SELLER
 from cluster.features.pairing.protocol.tiers import DEVICES, THRESHOLD, TIERS, Tiers
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
@@ -52,11 +59,12 @@ from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.gateway_config import GatewayConfig, listening
 from cluster.protocol.roster.roster import NAME
 
-__all__ = ["DEFAULT_PORT", "DEFAULT_WALLET", "WalletOptions", "start_wallet"]
+__all__ = ["DEFAULT_PORT", "DEFAULT_WALLET", "WalletOptions", "not_for_seller", "start_wallet"]
 
 DEFAULT_PORT = 7711
 DEFAULT_WALLET = "savings"
 DEFAULT_TREASURERS = 3
+DEFAULT_SELLER_DEVICES = 4
 INVITATION_LIFE_MS = 24 * 3600 * 1000
 
 _MAX_FIRST_NAME = MAX_NAME - len(name_beside("", "coordinator"))
@@ -97,10 +105,21 @@ class WalletOptions:
             check_endpoint(self.bind, listen=True)
         if self.treasurers and self.set_up != COMPANY:
             raise UsageError(f"--treasurers requires --set-up {COMPANY}")
+        if self.set_up == SELLER:
+            self.check_seller()
         if self.set_up == TIERS:
             self.check_tiers()
         elif self.small_up_to or self.offline_above:
             raise UsageError(f"--small-up-to and --offline-above require --set-up {TIERS}")
+
+    def check_seller(self) -> None:
+        """Raise UsageError unless all devices can be members of a channel wallet."""
+        if self.offline or (self.devices and self.devices not in SELLER_DEVICES):
+            raise not_for_seller()
+        if self.wallet == CHANNEL_WALLET:
+            raise UsageError(
+                f"{CHANNEL_WALLET} is the channel wallet's name; choose another --wallet", code="invalid-name"
+            )
 
     def check_tiers(self) -> None:
         """Raise UsageError unless the options suit the three tiers."""
@@ -119,21 +138,30 @@ class WalletOptions:
             parse_small(self.small_up_to)
 
 
+def not_for_seller() -> UsageError:
+    """Return the error for devices that cannot all be members of a channel wallet."""
+    return UsageError(
+        f"--set-up {SELLER} takes 3 to 7 computers that stay on, and no phone or air-gapped signer; for other devices, "
+        "choose another set-up, and then run `assent channel setup`",
+        code="conflicting-options",
+    )
+
+
 def start_wallet(
     root: Path | None,
     network: str,
     options: WalletOptions,
     owner: Owner,
     report: Report,
+    finish_selling: FinishSelling,
     *,
     gateway: GatewayConfig | None = None,
     kdf_memory_mib: int | None = None,
-    name: str = "",
 ) -> PairedWallet:
     """Run `assent start`: set up this device, pair it with the other devices, and create the wallet.
 
     Pass `gateway`, the settings of the server that phones connect to, to let phones join.
-    Raise TiersChosen if the owner asks for the tiers at a prompt; pass its `name` to the next call.
+    Raise TiersChosen if the owner asks for the tiers at a prompt; the next call's owner should answer with its `name`.
 
     Call again to resume after an interruption. `options` can be changed on such a call, unless an owner has
     already approved the pairing.
@@ -141,12 +169,14 @@ def start_wallet(
     options.check(network)
     datadir = setup_datadir(root, network)
     with begin_setup(datadir, "start", owner):
-        name = name or device_name(datadir, owner, "home", _MAX_FIRST_NAME)
+        name = device_name(datadir, owner, "home", _MAX_FIRST_NAME)
         coordinator = datadir.beside("coordinator")
         invited = earlier = load_progress(coordinator, "coordinator", Invited)
         if invited is None or (invited.kept is None and options != WalletOptions()):
             counted = options if earlier or options.set_up else _offer_tiers(options, name, owner)
             invited = _new_invitation(counted, invited, owner)
+        if invited.set_up == SELLER and gateway is not None and invited.kept is None:
+            raise not_for_seller()
         _check_ports(invited, gateway)
         tiers = _tiers(options, invited, name, load_tiers(coordinator) if earlier else None, owner)
         wish = invited.wish(
@@ -164,7 +194,10 @@ def start_wallet(
         if is_onion(Invitation.read(invited.invitation).endpoint):
             # Reach the local coordinator without Tor.
             device.moved(local_endpoint(invited), plan.roster.coordinators[0], "client")
-        wallet = finish_wallet(device, plan, report, proposes=True)
+        if plan.sells:
+            wallet = finish_selling(device, plan, Invitation.read(invited.invitation), True)
+        else:
+            wallet = finish_wallet(device, plan, report, proposes=True)
         delete_progress(datadir, "node")
         delete_progress(coordinator, "coordinator")
         delete_rescue(coordinator)
@@ -245,6 +278,8 @@ def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owne
         offline = offline or (Tiers().signer,)
         dataclasses.replace(options, offline=offline).check_tiers()
         options = dataclasses.replace(options, devices=DEVICES, threshold=THRESHOLD)
+    elif set_up == SELLER:
+        options = _for_seller(dataclasses.replace(options, offline=offline), earlier, owner)
     nodes, threshold, treasurers = _counts(options, earlier, owner, is_company=set_up == COMPANY)
     where = options.listen or (
         Invitation.read(earlier.invitation).where
@@ -264,6 +299,17 @@ def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owne
         host=bytes(32),
         offline=offline,
     )
+
+
+def _for_seller(options: WalletOptions, earlier: Invited | None, owner: Owner) -> WalletOptions:
+    devices = options.devices or (earlier.nodes if earlier else 0)
+    devices = devices or owner.count(
+        Count.DEVICES, DEFAULT_SELLER_DEVICES, SELLER_DEVICES[0], SELLER_DEVICES[-1]
+    )
+    wallet = options.wallet or (earlier.wallet if earlier else "")
+    options = dataclasses.replace(options, devices=devices, wallet=wallet)
+    options.check_seller()
+    return options
 
 
 def _offer_tiers(options: WalletOptions, name: str, owner: Owner) -> WalletOptions:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from msgspec import structs
 
@@ -19,7 +19,7 @@ from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 
-__all__ = ["keeping_wallet", "receiver_addition", "receiver_warnings"]
+__all__ = ["keeping_wallet", "receiver_addition", "receiver_warnings", "what_it_learns"]
 
 
 def receiver_addition(name: str, wallet: str, roster_store: RosterStore) -> Vacancy:
@@ -44,11 +44,16 @@ def receiver_warnings(roster_store: RosterStore, edits: Edits) -> Iterator[str]:
     """Yield what the proposer of a receiver must know."""
     if not any(member.receives_for for member in edits.added):
         return
+    yield from what_it_learns(_proving_wallets(roster_store))
+
+
+def what_it_learns(exposed: Sequence[str]) -> Iterator[str]:
+    """Yield what a receiver can see. `exposed` names the wallets that can be the proof of a change of members."""
     yield (
         "a receiver cannot spend, but it learns its wallet's descriptor: it can see that wallet's on-chain "
         "transactions for ever, even after its removal"
     )
-    if exposed := _proving_wallets(roster_store):
+    if exposed:
         yield (
             f"it can also learn the addresses of wallet {', '.join(exposed)}, since a change of members that no "
             "majority of the nodes signs carries that wallet as proof"

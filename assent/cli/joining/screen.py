@@ -46,6 +46,7 @@ __all__ = [
     "show_wallet",
     "table_lines",
     "warning_lines",
+    "wrap",
 ]
 
 MARK = "    | "
@@ -176,7 +177,7 @@ def ready_policy_lines(ready: Ready, shapes: Collection[tuple[int, int]]) -> lis
     notes += [] if is_halved else [_BUDGET_PARTS]
     notes += [f"Changed from the usual: {'; '.join(ready.changed)}."] if ready.changed else []
     notes.append(f"Full policy: `assent pages {ready.kind}.yaml`, with these values.")
-    lines += ["", *(line for note in notes for line in _wrap(note))]
+    lines += ["", *(line for note in notes for line in wrap(note))]
     return [*lines, *map(one_line, _destinations(profile, Texts(ready.text)))]
 
 
@@ -199,21 +200,21 @@ def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:
     )
     # Without the signer, the two other nodes sign every payment, so a node's half of each budget is all there is.
     table = table_lines(review.table, parts=2 if review.tiers else 1)
-    lines = [*_wrap(heading), *_wrap(review.true_threshold), "", *table, ""]
+    lines = [*wrap(heading), *wrap(review.true_threshold), "", *table, ""]
     for note in _notes(review):
-        lines += _wrap(note)
+        lines += wrap(note)
     if verbose:
         for node, profile in zip(roster.nodes, plan.profiles, strict=True):
             if node.name in review.built_in:
                 lines += [f"  {node.name}:", *(f"    {sentence}" for sentence in policy_words(profile))]
     if review.rescue:
-        lines += ["", *_wrap(_RESCUE), "", f"    {review.rescue}"]
+        lines += ["", *wrap(_RESCUE), "", f"    {review.rescue}"]
     return lines
 
 
 def warning_lines(review: PlanReview) -> list[str]:
     """Return the warnings about a proposed wallet, such as a loss that would lock it."""
-    return [line for warning in review.warnings for line in _wrap(f"Warning: {warning}")]
+    return [line for warning in review.warnings for line in wrap(f"Warning: {warning}")]
 
 
 def _notes(review: PlanReview) -> list[str]:
@@ -357,5 +358,6 @@ def _checklist_lines(steps: Sequence[ChecklistItem], *, is_first: bool) -> list[
     return [*lines, f"\n`assent doctor` {where} lists the steps that are still open."]
 
 
-def _wrap(text: str) -> list[str]:
+def wrap(text: str) -> list[str]:
+    """Return a paragraph in lines of `WIDTH`, with a hanging indent."""
     return textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)

@@ -46,8 +46,8 @@ _TIER_PROMPTS = {
 class TerminalOwner:
     """The terminal prompts that a user answers while this device joins a new wallet. Implements `Owner`."""
 
-    def __init__(self, call: Call) -> None:
-        """Raise UsageError unless stdin and stderr are terminals."""
+    def __init__(self, call: Call, name: str = "") -> None:
+        """Take any `name` that was given as an option. Raise UsageError unless stdin and stderr are terminals."""
         if not sys.stdin.isatty():
             raise UsageError(
                 "this command is interactive and needs a terminal; for scripts, see `assent pages manual-setup`",
@@ -59,6 +59,7 @@ class TerminalOwner:
                 code="no-terminal",
             )
         self._call = call
+        self._name = name
         self._talk = call.output.talk
 
     def invitation(self) -> str:
@@ -70,8 +71,9 @@ class TerminalOwner:
         return typed_acknowledgement(self._call.output)
 
     def device_name(self, suggestion: str) -> str:
-        """Prompt for this device's name."""
-        return _prompt("What is this device called", suggestion)
+        """Prompt for this device's name. A given one serves once, since it may be taken."""
+        given, self._name = self._name, ""
+        return given or _prompt("What is this device called", suggestion)
 
     def count(self, what: Count, default: int, least: int, most: int) -> int:
         """Prompt for the number of devices, signers or treasurers, until it is between `least` and `most`."""
@@ -165,6 +167,10 @@ class TerminalOwner:
             ):
                 return False
         self._talk("\n".join(["", *plan_lines(review, verbose=self._call.output.verbose), ""]))
+        if review.comparison.plan.sells:
+            from assent.cli.joining.selling_summary import selling_lines
+
+            self._talk("\n".join([*selling_lines(review.comparison.plan, self._call.output.amounts), ""]))
         if review.warnings:
             self._talk("\n".join([*warning_lines(review), ""]), Level.WARNING)
         self._talk("\n".join([*code_lines(review.comparison), ""]))

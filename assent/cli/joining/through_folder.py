@@ -22,8 +22,8 @@ __all__ = ["FolderOwner"]
 class FolderOwner(TerminalOwner):
     """An `Owner` who carries one drive. Pass `report` to the workflow, and call `finish` after it."""
 
-    def __init__(self, call: Call, datadir: DataDir, folder: Path) -> None:
-        super().__init__(call)
+    def __init__(self, call: Call, datadir: DataDir, folder: Path, name: str = "") -> None:
+        super().__init__(call, name)
         self._datadir, self.relay = datadir, FolderRelay(folder, call.output.talk)
         self._exchange: SetUpExchange | None = None
         call.output.interruption_advice = "run this command again to resume; seed phrases stay valid"

@@ -43,8 +43,8 @@ from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.statements import Edits
 
 __all__ = [
-    "acknowledge", "as_voter", "compare_fingerprint", "disconnected_nodes", "is_interactive", "propose",
-    "report_outcome", "spare_option", "with_offered_spares",
+    "acknowledge", "as_voter", "asked_positions", "compare_fingerprint", "disconnected_nodes", "is_interactive",
+    "propose", "report_outcome", "spare_option", "with_offered_spares",
 ]  # fmt: skip
 
 FINGERPRINT_WORDS = 12
@@ -136,6 +136,11 @@ def with_offered_spares(call: Call, voter: Voter, edits: Edits) -> Edits:
     return replace(edits, spares=(*edits.spares, *spare_keys(voter.shown(), names)))
 
 
+def asked_positions() -> list[int]:
+    """Draw which words of a newcomer's fingerprint to ask for, counted from 0."""
+    return sorted(secrets.SystemRandom().sample(range(FINGERPRINT_WORDS), _WORDS_ASKED))
+
+
 def compare_fingerprint(call: Call, voter: Voter, change_id: str, words: str) -> None:
     """Check the words on a newcomer's screen: all of `words`, or else two that the user is asked for.
 
@@ -147,7 +152,7 @@ def compare_fingerprint(call: Call, voter: Voter, change_id: str, words: str) ->
             raise UsageError(f"--fingerprint needs all {FINGERPRINT_WORDS} words", code="invalid-fingerprint")
     elif sys.stdin.isatty():
         call.output.talk("Look at the newcomer's screen, or hear its words from them in person or on a call.")
-        asked = sorted(secrets.SystemRandom().sample(range(FINGERPRINT_WORDS), _WORDS_ASKED))
+        asked = asked_positions()
         typed = {n: click.prompt(f"Word {n + 1} of the newcomer's fingerprint", err=True) for n in asked}
     else:
         raise UsageError(

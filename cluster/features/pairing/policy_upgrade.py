@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import (
+    SELLER,
     SET_UPS,
     TILL,
     is_plain_address,
@@ -25,8 +26,8 @@ __all__ = ["NAMED_SET_UPS", "Choices", "Upgrade", "is_outdated", "possible_upgra
 _ANY_ADDRESS = "A" * 26
 """Stands in for a `rescue.to` that is not one plain address. The merge puts the owner's value back."""
 
-NAMED_SET_UPS = tuple(name for name in SET_UPS if name != TIERS)
-"""The set-ups that an owner can name. The three tiers need amounts, which only a policy that has them tells."""
+NAMED_SET_UPS = tuple(name for name in SET_UPS if name not in {TIERS, SELLER})
+"""The set-ups that an owner can name. Only a policy tells the amounts of the tiers, and a seller's are `solo`."""
 
 
 @dataclass(frozen=True, slots=True)

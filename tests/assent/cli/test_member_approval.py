@@ -12,7 +12,7 @@ from worlds.mainnet_channels import MainnetNodes
 from worlds.ports import free_port
 
 from assent.cli.commands import run
-from assent.cli.inbox import member
+from assent.cli.inbox import member, member_questions
 from assent.node import Node
 from cluster.admin.channel_requests import ApproveChannels, GetMemberNeeds
 from cluster.io.settings.files import profile_of_text
@@ -61,7 +61,7 @@ def approve(world, datadir, monkeypatch):
     monkeypatch.setattr(Node, "use_settings", lambda *_: None)
     monkeypatch.setattr(member, "owner_signer", lambda call, node: None)
     monkeypatch.setattr("assent.cli.inbox.node.owner_signer", lambda call, node: None)
-    monkeypatch.setattr(member, "own_address", str)
+    monkeypatch.setattr(member_questions, "own_address", str)
     for module in ("assent.cli.inbox.member", "assent._device.channels.member_backup"):
         clock = SimpleNamespace(time=lambda: world.now.wall_ms / 1000, monotonic=float)
         monkeypatch.setattr(f"{module}.time", clock)
@@ -169,7 +169,7 @@ def test_the_defaults_are_the_client_s_backend_and_a_loopback_port(approve, data
     report = SimpleNamespace(where="", tip=SimpleNamespace(height=1), warnings=())
     monkeypatch.setattr("assent.cli.call.Call.locate", lambda call, role="": client if role else datadir)
     monkeypatch.setattr("assent._client.backend.backend.check_backend", lambda *_: report)
-    monkeypatch.setattr(member, "check_port", lambda *_: None)
+    monkeypatch.setattr(member_questions, "check_port", lambda *_: None)
     approve(typed=("yes", "unreviewed", "", *(() if socks else ("", "1btc", "", "", ""))))
     config = read_config(datadir)
     assert config.chain == (() if socks else chain)

@@ -8,6 +8,7 @@ from cluster.errors import Refused, StateError, UsageError
 from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.terms import checked_terms
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.policy_changes import rule_of
 from cluster.protocol.wallets.channel_shape import PHONE_ROLE, host_in
@@ -55,9 +56,9 @@ def _needs(node: Node, subject: bytes) -> MemberNeeds:
     by_oracles = bool(own and own.oracles and own.oracles.by_filters)
     is_local = all(entry.endpoint.startswith(_LOOPBACK) for entry in roster.coordinators)
     place = plan.charter.participant(node.identity.public) if is_local else None
-    return MemberNeeds(
-        node.chain.has_backend, by_oracles, dealers, _terms_fault(node, plan.charter), plan.is_given_up, place
-    )
+    proposer = "".join(roster.name_of(stored_message(request).header.sender) for request in plan.request)
+    fault = _terms_fault(node, plan.charter)
+    return MemberNeeds(node.chain.has_backend, by_oracles, dealers, fault, plan.is_given_up, place, proposer)
 
 
 def _terms_fault(node: Node, charter: Charter) -> str:

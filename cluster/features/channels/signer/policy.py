@@ -148,6 +148,13 @@ def channel_policy_lines(
     cap = (_NEEDS_CAP,) if network == "mainnet" else ()
     if first_channel_texts(profiles, network, dealers) is None:
         return ("this node's own policy applies to it, with its `channels` section", *cap, *oracles)
+    return (*built_in_lines(dealers, savings, w=w, n=n), *cap, *oracles)
+
+
+def built_in_lines(
+    dealers: tuple[str, ...], savings: NamedWallet | None, *, w: int, n: int
+) -> tuple[str, ...]:
+    """Describe the built-in policy of a channel wallet."""
     f = min(1, n - 1)
     daily_sats = 200_000 * (w - f) // (n - f)  # `payments_part` of the built-in budget
     return (
@@ -158,8 +165,6 @@ def channel_policy_lines(
         *(_savings_lines(savings)),
         f"it trusts {' and '.join(dict.fromkeys(dealers))} to deal the secrets of channels that hold up to 0.5btc; "
         "a dealer that is hostile while it deals can take them",
-        *cap,
-        *oracles,
     )
 
 

@@ -14,6 +14,7 @@ from cluster.errors import Misbehaviour, Refused, StateError, Waiting
 from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
 from cluster.features.pairing.protocol.retries import MAX_ATTEMPTS, tries
 from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
 from policy.linting.offline import offline
 from taproot import RECEIVE, WalletPath
@@ -38,6 +39,9 @@ PATIENCE_MS = 600_000
 
 AIR_GAP_PATIENCE_MS = 24 * 3600 * 1000
 """The same if an owner carries bundles. The wallet's proposal lasts no longer."""
+
+SELLER_PATIENCE_MS = 3_600_000
+"""The same if the other owners have questions to answer, and chain backends to test."""
 
 DECLINED = "keygen-declined"
 """The failure code of a key generation that an owner rejected."""
@@ -89,9 +93,11 @@ class Finish:
 class Keygen:
     """A state machine that tells a newly paired device what to do next until the wallet's key is generated."""
 
-    def __init__(self, plan: CheckedPlan) -> None:
-        self.wallet_name = plan.charter.name
-        self.attempts = tries(plan.charter, plan.roster)
+    def __init__(self, plan: CheckedPlan, charter: Charter | None = None) -> None:
+        """Follow the plan's own wallet, or a further one whose `charter` is derived from the plan."""
+        charter = charter or plan.charter
+        self.wallet_name = charter.name
+        self.attempts = tries(charter, plan.roster)
         self._has_approved = False
         self._awaited: Awaited | None = None
         self._deadline_ms, self._patience_ms = 0, patience_ms(plan)
@@ -149,7 +155,7 @@ def patience_ms(plan: CheckedPlan) -> int:
     for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True):
         if client_name(node.name) not in clients and not any(offline(profile)):
             return AIR_GAP_PATIENCE_MS
-    return PATIENCE_MS
+    return SELLER_PATIENCE_MS if plan.sells else PATIENCE_MS
 
 
 def first_address(wallet: Wallet) -> str:

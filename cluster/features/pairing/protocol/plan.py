@@ -17,6 +17,7 @@ from msgspec import Meta, Struct
 
 from cluster.errors import Misbehaviour
 from cluster.features.pairing.protocol.messages import MAX_DEVICES
+from cluster.features.pairing.protocol.set_ups import SELLER
 from cluster.protocol.members.device_members import client_name, coordinator_name
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.types import Bytes32
@@ -27,9 +28,11 @@ from curve import tagged_hash
 from policy.profile.profile import Profile
 
 __all__ = [
+    "CHANNEL_WALLET",
     "LEAST_THRESHOLD",
     "ONE_OWNER",
     "PLAN_VERSION",
+    "SELLER_DEVICES",
     "Plan",
     "CheckedPlan",
     "Words",
@@ -48,6 +51,12 @@ ONE_OWNER = "solo"
 
 LEAST_THRESHOLD = 2
 """The lowest threshold that pairing accepts, so that no single device can spend."""
+
+CHANNEL_WALLET = "channels"
+"""The name of a seller's channel wallet."""
+
+SELLER_DEVICES = range(3, 8)
+"""The numbers of members that a channel wallet can have."""
 
 COMMON, OWN = 3, 2
 """How many words all devices display alike, and how many form a device's confirmation code. A word has 11 bits."""
@@ -89,6 +98,11 @@ class CheckedPlan:
     def wallet(self) -> bytes:
         """The charter's digest, by which nodes identify the proposed wallet."""
         return digest(self.plan.charter)
+
+    @property
+    def sells(self) -> bool:
+        """True if approving the plan also approves a channel wallet, and a receiver for it."""
+        return self.plan.set_up == SELLER
 
     @property
     def second_host(self) -> str:
@@ -184,6 +198,16 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
         raise ValueError("the wallet has an additional way to spend")
     if charter.t < LEAST_THRESHOLD:
         raise ValueError("one device alone could spend")
+    if plan.set_up == SELLER:
+        _check_seller(roster, charter)
+
+
+def _check_seller(roster: Roster, charter: Charter) -> None:
+    """Raise ValueError unless all devices can be members of a channel wallet. Only a computer has a client."""
+    if roster.people or len(roster.nodes) not in SELLER_DEVICES or len(roster.clients) != len(roster.nodes):
+        raise ValueError("a seller's set-up needs 3 to 7 computers, and no phone or other device")
+    if charter.name == CHANNEL_WALLET:
+        raise ValueError("both wallets have the same name")
 
 
 def _check_clients(roster: Roster, name: str, own: PublicPart | None) -> None:

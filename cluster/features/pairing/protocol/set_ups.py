@@ -17,6 +17,7 @@ __all__ = [
     "LEAST_TREASURERS",
     "PARTNERS",
     "READY_NAMES",
+    "SELLER",
     "SET_UPS",
     "SPARE",
     "SPARES",
@@ -33,12 +34,16 @@ __all__ = [
     "with_rescue",
 ]
 
+SELLER = "seller"
+"""The set-up that also makes a channel wallet and adds a web server. It has no spare, since all members stay on."""
+
 SET_UPS: Mapping[str, tuple[str, str]] = {
     "solo": ("solo", "drawer"),
     TIERS: POLICIES,
     "couple": ("couple", "couple-spare"),
     "company": ("company", "company"),
     "shop": ("solo", "drawer"),
+    SELLER: ("solo", "solo"),
 }
 """For each kind of set-up, two ready policies: the default, and the one for the last of three or more nodes."""
 

@@ -118,14 +118,14 @@ def test_a_new_invitation_replaces_an_approved_one_only_once_its_server_answers(
 
     monkeypatch.setattr(join, "connect", serving(silent))
     with pytest.raises(PeerError, match="if it shows a new invitation"):
-        join.join_wallet(options, owner, ignore)
+        join.join_wallet(options, owner, ignore, pytest.fail)
     events = []
     join._find_pairing(join.JoinOptions(options.root, options.network), owner, events.append)
     assert events == [InvitationReused(Invitation.read(progress.invitation).where)]
     assert load_progress(phone.datadir, "node", Progress) == progress
     monkeypatch.setattr(join, "connect", serving(restarted))
     with pytest.raises(PairingOver):
-        join.join_wallet(options, owner, ignore)
+        join.join_wallet(options, owner, ignore, pytest.fail)
     assert load_progress(phone.datadir, "node", Progress) == replace(
         progress, invitation=str(invitation), agreed=None
     )

@@ -74,7 +74,9 @@ def test_any_device_of_one_owner_cancels_it(kind):
     assert world.listing() == set()
 
 
-@pytest.mark.parametrize("kind", SET_UPS)
+@pytest.mark.parametrize(
+    "kind", [kind for kind in SET_UPS if kind != "seller"]
+)  # which has only `solo` nodes
 def test_a_stolen_spare_or_last_node_adds_nothing(kind):
     world = SetUp(kind)
     world.propose_payee(SPARE)

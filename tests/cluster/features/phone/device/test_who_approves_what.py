@@ -93,7 +93,7 @@ class Engine:
 
 
 def test_every_ready_set_up_is_compared():
-    assert {how[0] for how in PLANS.values()} == set(SET_UPS)
+    assert {how[0] for how in PLANS.values()} == set(SET_UPS) - {"seller"}  # which takes no phone
 
 
 @pytest.mark.parametrize("how", PLANS.values(), ids=PLANS)

@@ -10,12 +10,13 @@ from assent._device.directory.setup_progress import Progress, load_progress
 from assent._device.joining.join import JoinOptions, join_wallet
 from assent._device.members.entering import EnterOptions
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
+from assent.cli.joining.answers import chain_option, name_option, show_result
 from assent.cli.joining.entering import enter, show_again
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
-from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.notify import offer_notifications
 from assent.cli.options import kdf_memory_option
+from assent.cli.selling import selling
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
 from cluster.io.presence import exists
@@ -54,6 +55,8 @@ __all__ = ["join"]
     metavar="ADDRESS:PORT",
     help="For a new coordinator: the local address to listen at, if it differs from the public one (NAT).",
 )
+@name_option
+@chain_option
 @phone_options
 @click.argument("invitation", default="")
 def join(
@@ -64,6 +67,8 @@ def join(
     socks: str,
     listen: str,
     bind: str,
+    name: str,
+    chain: str,
     phones: PhoneOptions,
     invitation: str,
 ) -> None:
@@ -102,10 +107,17 @@ def join(
                 "--listen goes with the invitation of `assent start`; give it to `assent member add` instead",
                 code="conflicting-options",
             )
+        if name or chain:
+            raise UsageError(
+                "--name and --chain go with the invitation of `assent start`; leave them out",
+                code="conflicting-options",
+            )
         gateway = None if phones == PhoneOptions() else partial(phones.choose, call.output, has_phones=True)
         enter(call, to_cluster, EnterOptions(call.datadir, call.network, socks, bind, kdf_memory, gateway))
         return
     options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory, listen, bind)
-    wallet = join_wallet(options, TerminalOwner(call), call.output.report)
-    show_wallet(call.output, wallet)
+    wallet = join_wallet(options, TerminalOwner(call, name), call.output.report, selling(call, chain))
+    if wallet.channels:
+        return
+    show_result(call, wallet, chain)
     offer_notifications(call, wallet.datadir)
