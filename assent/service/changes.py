@@ -12,7 +12,7 @@ from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
-__all__ = ["LogWatch"]
+__all__ = ["LogWatch", "read_new_records"]
 
 _PAYMENT_KINDS = frozenset(
     {"payment", "payment-attempt", "payment-intent", "payment-renewed", "payment-stop", "final"}
@@ -42,7 +42,7 @@ class LogWatch:
     def changed_wallets(self, *, all_of_them: bool = False) -> set[bytes]:
         """Return the wallets that are new or whose payments have changed; at first, or after an error, all."""
         party, self._party, stamp = self._party, None, log_stamp(self._datadir)
-        records = set() if party is None or all_of_them or stamp == self._stamp else _read_new_records(party)
+        records = set() if party is None or all_of_them or stamp == self._stamp else read_new_records(party)
         changed = {wallet_id for wallet_id, kind in records if kind in _PAYMENT_KINDS}
         has_new_wallet = bool({wallet_id for wallet_id, _ in records} - self.wallet_ids - {NO_WALLET})
         has_new_link = any(kind == "roster-link" for _, kind in records)
@@ -70,7 +70,7 @@ class LogWatch:
                 self.removal = error
 
 
-def _read_new_records(party: Party) -> set[tuple[bytes, str]]:
+def read_new_records(party: Party) -> set[tuple[bytes, str]]:
     """Return the wallet ids and kinds of the records that were added since `party` left the log."""
     assert party.left is not None
     first = party.left.height

@@ -15,6 +15,7 @@ from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.stops.sending import exchange_stops, unsigned_stops
 from assent.events import Progress
+from assent.service.changes import read_new_records
 from cluster.devices.tag_stops import TagStop
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
@@ -59,7 +60,7 @@ class StopKeeper:
         self._datadir = datadir
         self._keys = keys
         self._stamp: bytes | None = None
-        self._height: int | None = None
+        self._party: Party | None = None
         self._exchange: Retry | None = Retry(_LONGEST_RETRY_S)
         self._exchanged_at = time.monotonic()
 
@@ -68,22 +69,30 @@ class StopKeeper:
         if self._exchange is None and time.monotonic() - self._exchanged_at >= _EXCHANGE_EVERY_S:
             self._exchange = Retry(_LONGEST_RETRY_S)
         is_due = self._exchange is not None and self._exchange.is_due
-        if not is_due and log_stamp(self._datadir) == self._stamp:
+        if not is_due and not self._has_news():
             return
+        self._party = None
         with opened(self._datadir, "client") as party:
-            stamp, height = log_stamp(self._datadir), party.store.height
+            stamp, head = log_stamp(self._datadir), party.store.head
             if party.roster is None or party.receiver:
                 self._rest()
-            elif party.is_viewer:
-                if is_due:
-                    self._exchange_with(self._session(party), [])
-            elif is_due or self._has_news(party):
+            elif not party.is_viewer:
                 self._sign_and_apply(self._session(party), is_due=is_due)
-        self._stamp = stamp
-        self._height = height
+            elif is_due:
+                self._exchange_with(self._session(party), [])
+        party.left = head  # others may have written while it was connected
+        self._party, self._stamp = party, stamp
 
-    def _has_news(self, party: Party) -> bool:
-        return self._height is None or any(record.kind in _KINDS for record in party.store.read(self._height))
+    def _has_news(self) -> bool:
+        """Read only the new records, since each payment adds some and opening the whole directory is slow."""
+        if self._party is None:
+            return True
+        if (stamp := log_stamp(self._datadir)) == self._stamp:
+            return False
+        party, self._party = self._party, None
+        kinds = {kind for _, kind in read_new_records(party)}
+        self._party, self._stamp = party, stamp
+        return not kinds.isdisjoint(_KINDS)
 
     def _sign_and_apply(self, client: ClientSession, *, is_due: bool) -> None:
         with closing(AllWallets(client.party, client.book)) as wallets:

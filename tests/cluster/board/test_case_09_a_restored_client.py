@@ -23,6 +23,7 @@ from assent.events import ignore
 from assent.service.stops import StopKeeper
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.clocks import ClockRecord
 
 NODES = ["node0", "node1", "node2"]
 
@@ -237,3 +238,22 @@ def test_a_connection_does_not_keep_the_clients_lock_for_statements(pocket):
             assert party.left is not None
             assert connection.wait(lambda: bool(stop.confirming_nodes(connection.client.board)), 0.9)
             assert party.left is not None
+
+
+def test_the_service_opens_the_whole_directory_only_after_a_record_that_may_be_a_stop(pocket, monkeypatch):
+    keeper, openings = StopKeeper(pocket.events.append, pocket.datadir, pocket.world.keys["client"]), []
+    for _ in range(2):
+        keeper.step()
+    monkeypatch.setattr(
+        "assent.service.stops.opened", lambda *where: openings.append(where) or opened(*where)
+    )
+    with opened(pocket.datadir, "client") as party:
+        party.append_records(ClockRecord(1, 1))
+    keeper.step()
+    assert not openings
+    monkeypatch.setattr("assent.service.stops._KINDS", {"clock"})
+    with opened(pocket.datadir, "client") as party:
+        party.append_records(ClockRecord(2, 2))
+    for _ in range(2):
+        keeper.step()
+    assert len(openings) == 1
