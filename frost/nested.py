@@ -97,10 +97,16 @@ class NestedSession:
         self.e = hash_to_scalar("BIP0340/challenge", self.R.xonly(), key.output_key, msg)
         self.nonce_sign = _ONE if self.R.has_even_y() else -_ONE
         self.id = tagged_hash("assent/channel/session", self.c.to_bytes(), key.output_key, peer_nonce, msg)
+        self._verified: set[bytes] = set()
 
     def verify_peer(self, psig: bytes) -> bool:
         """Return True if `psig` is the peer's valid partial signature."""
-        return self._holds(psig, self._theirs, self.b, self.key.their_weight, self.key.theirs)
+        # A signer asks when it validates the commitment, and again just before it signs.
+        if psig not in self._verified:
+            if not self._holds(psig, self._theirs, self.b, self.key.their_weight, self.key.theirs):
+                return False
+            self._verified.add(psig)
+        return True
 
     def verify_ours(self, psig: bytes) -> bool:
         """Return True if `psig` is our valid partial signature or, with an exit lock, our valid pre-signature."""

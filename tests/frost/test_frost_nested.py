@@ -19,7 +19,8 @@ def sign_with_peer(funding, ids, *, exit_point=None, ahead=False):
     sent = ahead_nonce(funding.key.ours, ids, sum_nonces(pubnonces), exit_point) if ahead else None
     session = funding.session(ids, pubnonces, exit_point=exit_point, ahead=ahead)
     peer_psig = funding.peer.sign(sent or session.our_nonce, session.msg)
-    assert session.verify_peer(peer_psig)
+    for _ in range(2):  # only a valid signature is remembered
+        assert session.verify_peer(peer_psig) and not session.verify_peer(bytes(32))
     parts = [nonce.sign(session, pubnonces, peer_psig if ahead else None) for nonce in nonces]
     return session, session.combine(parts, funding.tweaks), peer_psig
 

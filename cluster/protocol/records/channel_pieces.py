@@ -14,6 +14,7 @@ MAX_JOINED_BYTES = 64 * 2**20
 """The audit reads the records of other machines, so a value is bounded."""
 
 _HEADER = Struct(">2sQHH")
+_SMALL_BITS = 13
 
 
 class Form(Enum):
@@ -46,12 +47,20 @@ class Piece(NamedTuple):
 
 def cut(form: Form, height: int, value: object, level: int = 1) -> list[bytes]:
     """Return the payloads that hold a value, at this level of compression. They must be stored in one commit."""
-    data = encode(value) if form is Form.CERTIFICATE else zlib.compress(encode(value), level)
+    data = encode(value) if form is Form.CERTIFICATE else _deflated(encode(value), level)
     starts = range(0, len(data), PIECE_BYTES)
     return [
         _HEADER.pack(form.value, height, number, len(starts)) + data[start : start + PIECE_BYTES]
         for number, start in enumerate(starts)
     ]
+
+
+def _deflated(data: bytes, level: int) -> bytes:
+    if len(data) > 2**_SMALL_BITS:
+        return zlib.compress(data, level)
+    # Clearing the default tables takes as long as compressing an entry.
+    small = zlib.compressobj(level, wbits=_SMALL_BITS, memLevel=5)
+    return small.compress(data) + small.flush()
 
 
 def piece_in(payload: bytes) -> Piece | None:
