@@ -1,6 +1,7 @@
 """Compares this checkout's cluster with that of another commit. Both run at once and work alternately.
 
-`ASSENT_BENCH_AGAINST` names the commit (default: HEAD), which gets its own cached environment.
+`ASSENT_BENCH_AGAINST` names the commit (default: HEAD), which runs with this environment's Python and libraries.
+`ASSENT_BENCH_PAIRS` sets the number of pairs of clusters.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ import json
 import os
 import subprocess
 import sys
+import sysconfig
+import venv
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -17,7 +20,7 @@ from statistics import median
 from bench.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
-PAIRS, TURNS = 6, 8
+PAIRS = int(os.environ.get("ASSENT_BENCH_PAIRS", "6"))
 """Several pairs of clusters are needed, because two clusters of the same code can differ by a steady 8 %."""
 
 SIGNING = (
@@ -35,13 +38,22 @@ PAYING = (
     ("assent pay beside the service: CPU of both, ms", "pay", "cpu_ms"),
     ("assent pay without a service: CPU, ms", "pay-alone", "cpu_ms"),
 )
-ROWS = {"signing": SIGNING, "paying": PAYING}
-"""By kind of cluster: each row's label, the `bench/rival.py` command that measures it, and its key in the reply."""
+CHANNELS = (
+    ("a channel payment out: CPU of all processes, ms", "out 1", "cpu_ms"),
+    ("a channel payment in: CPU of all processes, ms", "in 1", "cpu_ms"),
+)
+BATCHES = (
+    ("30 out at once: CPU for each, ms", "out 30", "cpu_ms"),
+    ("30 in at once: CPU for each, ms", "in 30", "cpu_ms"),
+)
+ROWS = {"signing": SIGNING, "paying": PAYING, "channels": CHANNELS, "batches": BATCHES}
+"""By kind of cluster: each row's label, the line that measures it, and its key in the reply."""
+
+TURNS = dict.fromkeys(ROWS, 8) | {"channels": 24}
 
 
 def checked_out(commit: str) -> Path:
-    """Return a checkout of `commit` whose environment uses this same interpreter, since builds differ in speed."""
-    python = Path(sys.executable).resolve()
+    """Return a checkout of `commit` that uses this same interpreter and libraries, since builds differ in speed."""
     full_hash = subprocess.check_output(["git", "rev-parse", commit], cwd=ROOT, text=True).strip()
     tree = (
         Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "assent" / "releases" / full_hash
@@ -49,16 +61,28 @@ def checked_out(commit: str) -> Path:
     if not tree.exists():
         subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, tree], check=True)
     subprocess.run(["git", "checkout", "--quiet", full_hash], cwd=tree, check=True)
-    if (tree / ".venv/bin/python").resolve() != python:
-        subprocess.run(["make", "--silent", "distclean"], cwd=tree, check=True)
-    subprocess.run(["make", "--silent", "env", f"PYTHON={python}"], cwd=tree, check=True)
+    _make_environment(tree)
     return tree
 
 
+def _make_environment(tree: Path) -> None:
+    """Install a checkout beside links to this environment's libraries. Its own `make env` may refuse this Python."""
+    venv.create(tree / ".venv", clear=True, symlinks=True)
+    libraries = Path(sysconfig.get_path("purelib", "venv", {"base": str(tree / ".venv")}))
+    for entry in Path(sysconfig.get_path("purelib")).iterdir():
+        if not entry.name.lstrip("_").startswith("assent"):
+            (libraries / entry.name).symlink_to(entry)
+    options = "--quiet", "--no-deps", "--no-index", "--no-build-isolation", "--ignore-requires-python"
+    subprocess.run([tree / ".venv/bin/python", "-m", "pip", "install", *options, "-e", tree], check=True)
+
+
 def begun(tree: Path, kind: str) -> subprocess.Popen[str]:
-    command = [tree / ".venv/bin/python", "-P", ROOT / "bench/rival.py", kind]
+    script = "channel_rival.py" if kind in {"channels", "batches"} else "rival.py"
+    command = [tree / ".venv/bin/python", "-P", ROOT / "bench" / script, kind]
     env = {**os.environ, "PYTHONPATH": f"{tree}:{tree}/tests", "PYTHONDONTWRITEBYTECODE": ""}
-    return subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    return subprocess.Popen(
+        command, cwd=tree, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    )
 
 
 def turn(rival: subprocess.Popen[str], load: str) -> dict[str, float]:
@@ -73,7 +97,7 @@ def one_pair(trees: tuple[Path, Path], kind: str) -> dict[str, list[list[dict[st
         rivals = [stack.enter_context(begun(tree, kind)) for tree in trees]
         for load in dict.fromkeys(load for _, load, _ in ROWS[kind]):
             print(f"  {load}", file=sys.stderr, flush=True)
-            results[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
+            results[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS[kind] + 2)][2:]
     if any(rival.returncode for rival in rivals):
         raise RuntimeError("a cluster exited with an error")
     return results
@@ -95,7 +119,7 @@ def tables(kinds: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
     rows = [row for kind in kinds for row in compared(trees, kind)]
     yield Table(
         name="release",
-        title=f"A whole 2-of-3 cluster against {commit} (medians of {PAIRS} pairs of clusters, {TURNS} turns each)",
+        title=f"A whole cluster against {commit} (medians of {PAIRS} pairs of clusters)",
         columns=("figure", "then", "today", "ratio", "lowest pair", "highest pair"),
         rows=tuple(rows),
     )
