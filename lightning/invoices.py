@@ -12,12 +12,12 @@ from lightning.node_key import NodeKey
 from lightning.values import U16, U32, Bytes33, Value
 from taproot import bolt11
 from taproot.blinded_paths import BlindedPath, read_paths
+from taproot.invoice_amounts import with_amount
 from taproot.invoices import (
     BLINDED_FEATURES,
     first_field,
     lacking_feature,
     read_fields,
-    with_amount,
 )
 from taproot.offer_invoices import INVALID, PAY_FEATURES, PAY_PATHS, PAY_TERMS
 from taproot.offers import fields_of, refused_as, requires

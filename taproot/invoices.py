@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from msgspec.structs import replace
-
 from curve import Point, ecdsa_recover, ecdsa_verify
 from taproot import bolt11
 from taproot.refusals import NotProven as NotProven  # noqa: PLC0414
@@ -21,7 +19,6 @@ BLINDED_FEATURES = 1 << 24 | 1 << 262
 
 _HALF_ORDER = 0x7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF5D576E7357A4501DDFE92F46681B20A0
 _DEFAULT_LIFE_S = 3_600
-_DEMANDS_SECRET = 1 << 14
 _FIXED_WORDS = {"p": 52, "s": 52, "h": 52, "n": 53}
 _AMP, _BLINDED, _TRAMPOLINE = "an atomic multi-path payment (AMP)", "blinded paths", "trampoline routing"
 _FEATURES = {24: _BLINDED, 30: _AMP, 54: "keysend", 56: _TRAMPOLINE, 148: _TRAMPOLINE, 262: _BLINDED}
@@ -61,27 +58,6 @@ def read_fields(typed: str, network: Network | None = None) -> tuple[Invoice, bo
             f"the invoice is for {invoice.network.value}, which is not this wallet's network",
         )
     return invoice, fields
-
-
-def with_amount(invoice: Invoice, msat: int | None) -> Invoice:
-    """Return an invoice to be paid with `msat`, which only one without an amount needs. Else raise NotProven."""
-    if invoice.amount_msat:
-        if msat not in {None, invoice.amount_msat}:
-            raise NotProven(
-                "invoice-amount", f"the invoice is for {invoice.amount_msat:,} msat, not {msat:,}"
-            )
-        return invoice
-    if msat is None or not 0 < msat <= 1000 * MAX_MONEY_SATS:
-        raise NotProven("invoice-amount", "the invoice names no amount, and no valid one is given")
-    # A payee who takes a payment without the secret would take the last hop's smaller one too.
-    features = bolt11.number_of(first_field(_read(invoice.text)[1], "9") or "")
-    if invoice.is_blinded or not features & _DEMANDS_SECRET:
-        raise NotProven(
-            "invoice-amount",
-            "the invoice names no amount and demands no payment secret, so a node on the route could keep the "
-            "money; ask the payee for an invoice with an amount",
-        )
-    return replace(invoice, amount_msat=msat, amount_sats=-(-msat // 1000), is_amount_chosen=True)
 
 
 def first_field(fields: bolt11.Fields, letter: str) -> str | None:

@@ -25,7 +25,8 @@ from taproot import (
     WalletPath,
 )
 from taproot.framing import Cursor, Frame, Map, read_frame
-from taproot.invoices import NotProven, read_invoice, with_amount
+from taproot.invoice_amounts import with_amount
+from taproot.invoices import NotProven, read_invoice
 from taproot.reading import TAPROOT_SIGNATURES, double_sha256, read_document
 from taproot.scripts import describe_script
 from taproot.spend import ChannelPayment, spend_of_claim, spend_of_payment

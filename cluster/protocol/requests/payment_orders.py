@@ -13,7 +13,7 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
-from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice, with_amount
+from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice
 from taproot.spend import ChannelPayment, LoopTerms, Spend, spend_of_payment
 
 MAGIC = b"lnpay\xff"
@@ -67,6 +67,8 @@ def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
     """Return the spend that an order asks of a wallet, and its spend id. Raise BadRequest if it is invalid."""
     if channel_spec(wallet.charter) is None:
         raise BadRequest("payment-order", "this wallet has no channels; pay the invoice with a swap")
+    from taproot.invoice_amounts import with_amount  # imported late: most nodes have no channels
+
     order = read_order(content)
     try:
         invoice = with_amount(read_invoice(order.invoice, wallet.public.network), order.msat)
