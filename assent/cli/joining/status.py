@@ -15,7 +15,7 @@ def awaited(datadir: DataDir) -> tuple[dict[str, object], str] | None:
         return None
     command = "assent join" if isinstance(status, Joining) else "assent start"
     unfinished = list(status.unfinished) if isinstance(status, Finishing) else []
-    lines = [f"no wallet is here yet: `{command}` resumes", *(f"  {line}" for line in _waits(status))]
+    lines = [f"the set-up is not finished: `{command}` resumes", *(f"  {line}" for line in _waits(status))]
     return {"joining": command, "awaited": unfinished}, "\n".join(lines)
 
 
