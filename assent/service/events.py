@@ -55,6 +55,7 @@ class ChannelsChecked(Event, frozen=True):
 
     level: ClassVar[Level] = Level.DETAIL
     health: ChannelHealth
+    is_receiver: bool = False
 
     def describe(self) -> str:
         """Return the number of findings."""

@@ -57,4 +57,6 @@ class ReceiverWorker:
         self._desk.note_status(status)
         if status is not None:
             self._receipts.ask(status.receipts_end)
-        self._progress(ChannelsChecked(receiver_health(self._line.wallet, status, self._sales)))
+        self._progress(
+            ChannelsChecked(receiver_health(self._line.wallet, status, self._sales), is_receiver=True)
+        )

@@ -44,6 +44,7 @@ class StatusBoard:
         self._channels: dict[str, tuple[float, ChannelHealth | None]] = {}
         self._holds: dict[bytes, HoldChecked] = {}
         self._loops: dict[str, tuple[ChannelFinding, ...]] = {}
+        self._is_receiver = False
         self.start_check = StartCheck()
 
     def report(self, event: Event) -> None:
@@ -53,6 +54,7 @@ class StatusBoard:
             return
         if isinstance(event, ChannelsChecked):
             self._channels[event.health.wallet] = time.monotonic(), event.health
+            self._is_receiver = event.is_receiver
             return
         if isinstance(event, LoopOutsChecked):
             self._loops[event.wallet] = event.findings
@@ -85,7 +87,9 @@ class StatusBoard:
         if any(hold.lacks_coordinator for hold in holds):
             has_coordinator = False
         is_held = any(hold.is_held for hold in holds)
-        return ServiceStatus(wallets, has_coordinator, self.channels(), is_held=is_held)
+        return ServiceStatus(
+            wallets, has_coordinator, self.channels(), is_held=is_held, is_receiver=self._is_receiver
+        )
 
     def channels(self) -> tuple[ChannelHealth, ...]:
         """Return the latest figures of each channel wallet, or a warning in place of old ones."""

@@ -118,7 +118,6 @@ class ChannelHealth(Struct, frozen=True):
     recent: tuple[ChannelFinding, ...] = ()
     forwards_msat: tuple[int, ...] = ()  # of each open forward
     refused_forwards: tuple[tuple[str, int], ...] = ()  # by tag
-    is_receiver: bool = False  # it knows nothing but whether its sales can be paid
 
 
 class LoopDebts(Struct, frozen=True):

@@ -1,7 +1,6 @@
 """What is announced as receivable is what the host accepts, and whatever stops a sale is named."""
 
 import pytest
-from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.forwarding import send_terms
 from worlds.seller import LARGE_MSAT, RESERVE_SATS, SMALL_MSAT, STOPPED, Seller
@@ -10,7 +9,9 @@ from worlds.unstored import FAILED, ROUTE
 from assent._client.channels.health import health_of, receiver_health
 from assent._client.channels.totals import totals_of
 from assent._device.monitoring.checks import ReasonCode, _service_faults
-from assent._device.monitoring.service_status import ServiceStatus
+from assent.events import ignore
+from assent.service.events import ChannelsChecked
+from assent.service.status import StatusBoard
 from cluster.errors import Refused
 from cluster.features.channels.host import receiving, takings
 from cluster.features.channels.protocol.payments import AddInvoices
@@ -28,8 +29,10 @@ def on_web(shop):
     return receiver_health(shop.wallet, shop.status(), PRICE)
 
 
-def faults(health):
-    return list(_service_faults(ServiceStatus({}, True, (health,)), "regtest"))
+def faults(health, *, is_receiver=True):
+    board = StatusBoard(ignore)
+    board.report(ChannelsChecked(health, is_receiver))
+    return list(_service_faults(board.status((), has_coordinator=True), "regtest"))
 
 
 def findings(shop):
@@ -112,7 +115,7 @@ def test_only_a_receivers_health_fails_without_the_peer():
     shop.is_peer_up = False
     shop.cut()
     assert faults(on_web(shop)) == [ReasonCode.SALES_STOPPED]
-    assert not faults(replace(on_web(shop), is_receiver=False))
+    assert not faults(on_web(shop), is_receiver=False)
 
 
 def test_holds_that_end_in_failure_are_told_once(monkeypatch):

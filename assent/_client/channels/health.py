@@ -145,7 +145,7 @@ def receiver_health(wallet: Wallet, status: Status | None, sales: Sequence[Sale]
     if "`assent channel " in receivable.do:
         receivable = replace(receivable, do=f"on an owner's client, {receivable.do}")
     return with_sales(
-        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None, is_receiver=True),
+        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None),
         receivable,
         sales,
     )

@@ -235,7 +235,7 @@ def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode
         yield ReasonCode.PROGRAMS_HELD
     if service.has_coordinator is False:
         yield ReasonCode.COORDINATOR_UNREACHABLE
-    for channels in (each for each in service.channels if each.is_receiver):
+    for channels in service.channels if service.is_receiver else ():
         if any(it.code == ReasonCode.SALES_STOPPED for it in (*channels.findings, *channels.recent)):
             yield ReasonCode.SALES_STOPPED
     for wallet in service.wallets.values():

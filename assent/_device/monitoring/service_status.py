@@ -70,6 +70,7 @@ class ServiceStatus(Struct, frozen=True):
         is_held: programs or payments wait for `assent service resume`.
         store: None without a state store.
         other_releases: a line for each machine of another release, as its connection has shown.
+        is_receiver: the service has no other work than its sales.
     """
 
     wallets: dict[str, FollowedWallet]
@@ -79,3 +80,4 @@ class ServiceStatus(Struct, frozen=True):
     is_held: bool = False
     store: StoreContact | None = None
     other_releases: tuple[str, ...] = ()
+    is_receiver: bool = False
