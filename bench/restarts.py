@@ -9,6 +9,8 @@ import os
 import time
 from collections.abc import Iterator
 
+from worlds.channel_cluster import ChannelCluster
+
 from assent.demo.local_cluster import COORDINATOR
 from bench.channel_load import loaded, skipped
 from bench.paywall_load import Answers, Paywall
@@ -32,19 +34,32 @@ def _challenge(paywall: Paywall) -> Answers | None:
     return answers if answers.macaroons else None
 
 
+def _await_members(world: ChannelCluster) -> None:
+    """Wait until all members take part again, since two of four cannot sell."""
+    nodes = [world.cluster.node(name) for name in world.cluster.nodes]
+    world.until(
+        "all members are ready",
+        lambda: not any(it.code for node in nodes for it in node.status().channels or ()),
+    )
+
+
 def _rows(paywall: Paywall) -> Iterator[tuple[str, float]]:
-    cluster = paywall.load.world.cluster
+    world = paywall.load.world
+    cluster = world.cluster
     _sale_s(paywall)  # loads the code
     yield "nothing", _sale_s(paywall)
     for name in cluster.nodes:
+        _await_members(world)
         cluster.stop(name)
         cluster.start(name)
         yield f"member {name} has restarted", _sale_s(paywall)
     for name in cluster.nodes:
+        _await_members(world)
         cluster.stop(name, kill=True)
         yield f"member {name} was killed", _sale_s(paywall)
         cluster.start(name)
         yield f"member {name} is back", _sale_s(paywall)
+    _await_members(world)
     cluster.stop(COORDINATOR)
     cluster.start(COORDINATOR)
     yield "the host has restarted", _sale_s(paywall)
@@ -65,6 +80,6 @@ def tables() -> Iterator[Table]:
         TITLE,
         ("after", "seconds", f"bar {BAR_S} s"),
         tuple(rows),
-        (f"Each event follows the last sale at once. The load average was {os.getloadavg()[0]:.1f}.",),
+        (f"Each sale follows its event at once. The load average was {os.getloadavg()[0]:.1f}.",),
         any(wait_s > BAR_S for _, wait_s in waits),
     )
