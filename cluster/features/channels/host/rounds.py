@@ -18,12 +18,14 @@ from cluster.features.channels.protocol.orders import (
     BEHIND,
     NOT_READY,
     TOO_MANY,
+    AskSecret,
     CatchUp,
     Certified,
     Order,
     Refused,
     Reply,
 )
+from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.signing_orders import AskNonces
 from cluster.features.channels.protocol.transfer import Sender
@@ -215,6 +217,10 @@ class Rounds:
                 if isinstance(orders[0], AskNonces):
                     inbox, pause_ms = Inbox(), 2 * pause_ms
                     self._nonces = inbox
+                # A member that lacked the entry has caught up, and may have to stand in for one that has stopped.
+                if isinstance(orders[0], AskSecret | AskPreimage):
+                    for answers in open_ones.values():
+                        answers.waiting.update(answers.refused)
                 if sendings and members is not None:
                     self._repeat_certificate(open_ones.values())
                 sendings += 1

@@ -97,3 +97,16 @@ def test_a_restart_of_the_host_costs_no_exit_lock_and_no_further_connection():
     shop.wait(lambda: shop.connection is not None and shop.peer.is_quiet)
     shop.sale_ms(invoice)
     assert not shop.hang_ups and shop.channel.next_signers.exit_lock.number == signers.exit_lock.number + 2
+
+
+def test_a_secret_is_released_soon_if_one_member_missed_its_entry_and_another_stops():
+    shop = Shop().accept()
+    signers = shop.channel.next_signers.ids
+    [spare] = (name for i, name in enumerate(shop.node_names) if i not in signers)
+    shop.dark.add(spare)
+    shop.peer.pay(shop.invoice(MSAT).invoice, shop.blocks.tip + 147)
+    number = shop.channel.ours[-1].number
+    shop.wait(lambda: shop.channel.ours[-1].number > number)
+    shop.stop(shop.node_names[signers[0]])
+    shop.dark.clear()
+    assert shop.run(lambda: shop.peer.is_quiet, ms=2 * GONE_AFTER_MS)
