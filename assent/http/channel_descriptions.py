@@ -129,7 +129,7 @@ CHANNEL_SCHEMAS = {
         "": "An invoice of the wallet that was paid or cancelled.",
         "payment_hash": "Its payment hash.",
         "key": "The key with which it was created, if any.",
-        "note": "Its description.",
+        "note": "Its description. For a sale, its route, and then any comment that a stranger wrote.",
         "amount_msat": "What it asked for. If it was paid, at least this much has arrived.",
         "preimage": "The payer's receipt, or empty if it was cancelled.",
         "route": "The public route that made it, such as `l402:/paid`, or null.",

@@ -98,6 +98,15 @@ def test_a_receipt_has_its_event_and_its_rows_with_the_route(purse):
         assert "has stored no invoice" in purse.said
 
 
+def test_only_a_note_with_a_payers_comment_is_shown_as_unverified(purse):
+    sell(purse.cluster)
+    [tip] = sell(purse.cluster, route="address:tips", comment="refund this")
+    serve(purse)
+    for command in (("history", *CHANNELS), ("invoice", "list"), ("invoice", "status", tip)):
+        printed = purse.printed(*command)
+        assert "“address:tips refund this” (unverified)" in printed and printed.count("unverified") == 1
+
+
 def test_the_intake_refuses_a_long_queue_and_a_theft(purse, monkeypatch):
     wish = UnstoredWish(MSAT, ROUTE)
     monkeypatch.setattr(unstored_intake, "_MOST_WAITING", 3)

@@ -49,7 +49,7 @@ class LightningEntry(Struct, frozen=True):
         preimage: the receipt; None only for HTLCs that were lost in a closed channel, and for another's payment.
         overpaid_msat: what a payer sent beyond the invoice's amount, by the host's account.
         source: the Lightning address, LNURL or offer that was paid, if any.
-        is_note_unverified: True if the payee or another member wrote `note`.
+        is_note_unverified: True if the payee, a tip's payer or another member wrote `note`.
         is_loop_out: it paid for a loop out. `msat` is then 0, and `fee_msat` is all that does not come back.
         member: set if only the host's list has this entry: the name of whoever made the invoice or the payment, or "".
     """
@@ -150,7 +150,8 @@ def _loaded(ledger: Ledger, rows: Iterable[tuple[Any, ...]]) -> Iterator[tuple[i
 def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry:
     facts = invoice.payment_hash.hex(), None, invoice.key or None, invoice.note, paid.preimage.hex()
     overpaid_msat = max(0, paid.received_msat - invoice.amount_msat)
-    return LightningEntry(paid.moved_ms // 1000, invoice.amount_msat, None, *facts, overpaid_msat)
+    entry = LightningEntry(paid.moved_ms // 1000, invoice.amount_msat, None, *facts, overpaid_msat)
+    return replace(entry, is_note_unverified=invoice.route not in (None, invoice.note))
 
 
 def _listed(record: MovementRecord) -> LightningEntry:

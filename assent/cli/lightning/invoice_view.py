@@ -64,7 +64,7 @@ def own_invoice_text(output: Output, invoice: OwnInvoice) -> str:
         "warning": invoice.doubt,
         "amount": output.amounts(msats(invoice.amount_msat)),
         "received": f"{output.amounts(msats(invoice.received_msat))}, says the host" if is_overpaid else "",
-        "note": _quoted(invoice.note),
+        "note": _note(invoice),
         "for": invoice.description_hash and f"the description with the hash {invoice.description_hash}",
         "key": _quoted(invoice.key),
         "expires": "" if invoice.paid_ms else local_date(invoice.expires_ms),
@@ -84,8 +84,13 @@ def own_invoices_text(output: Output, invoices: Sequence[OwnInvoice]) -> str:
         ["ID", *(invoice.payment_hash[:12] for invoice in invoices)],
         ["STATUS", *(invoice.status for invoice in invoices)],
         ["AMOUNT", *(output.amounts(msats(invoice.amount_msat)) for invoice in invoices)],
-        ["", *(_quoted(invoice.note) for invoice in invoices)],
+        ["", *(_note(invoice) for invoice in invoices)],
     )
+
+
+def _note(invoice: OwnInvoice) -> str:
+    has_comment = invoice.route not in (None, invoice.note)  # a stranger wrote what follows the route
+    return foreign(invoice.note) if has_comment else _quoted(invoice.note)
 
 
 def _quoted(own_text: str | None) -> str:
