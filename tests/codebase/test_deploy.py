@@ -123,6 +123,8 @@ def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -
         "assent/shipped/deploy/grafana/assent.json",
         "assent/shipped/deploy/Caddyfile",
         "assent/shipped/page/desk/index.html",
+        "assent/http/public/page.css",
+        "assent/http/public/page.js",
     } <= files
     assert files == wheel_files(DEPLOY.parent, tmp_path / "from-clone")
 

@@ -125,6 +125,16 @@ def test_polls_have_a_limit_of_their_own(monkeypatch):
         assert (wall.lookups, wall.check().status) == (40, 402)
 
 
+def test_a_page_can_be_paid_while_too_many_codes_wait_to_be_drawn(monkeypatch):
+    monkeypatch.setattr("assent.http.public.pages._MOST_DRAWINGS", 0)
+    with paywall() as wall:
+        reader = Reader(wall)
+        page = reader.open()
+        assert (page.status, b"<svg" in page.body) == (402, False)
+        wall.pay(link_on(page))
+        assert reader.poll(page) == 307
+
+
 def test_a_tip_goes_from_the_form_to_the_thanks(wall, reader):
     form = reader.get("/tip/tips")
     assert (form.status, wall.wishes, read_lnurl(link_on(form)).text) == (200, [], "tips@news.example")
@@ -137,6 +147,21 @@ def test_a_tip_goes_from_the_form_to_the_thanks(wall, reader):
     assert reader.get("/tip/tips", **polling(page)).status == 402
     assert reader.get(thanks, **polling(page)).status == 307
     assert (b"Thank you" in reader.get(thanks).body, len(wall.wishes)) == (True, 1)
+
+
+def test_a_tip_that_arrives_after_its_page_was_loaded_again_is_thanked_for(wall, reader):
+    pages, query = [], "?sats=21&ticket=forged"
+    for _ in range(10):
+        pages.append(reader.get(TIPS + query))
+        query = attribute(pages[-1], "data-next")
+    assert (query.count("ticket="), reader.get(TIPS + query, **polling(pages[-1])).status) == (8, 402)
+    wall.pay(link_on(pages[2]))
+    assert reader.get(TIPS + query, **polling(pages[-1])).status == 307
+    assert (b"Thank you" in reader.get(TIPS + query).body, len(wall.wishes)) == (True, 10)
+
+
+def test_a_page_promises_no_part_that_has_its_own_price(reader):
+    assert [b"not included" in reader.open(uri).body for uri in ("/paid/a", "/paid/desk/a")] == [True, False]
 
 
 @pytest.mark.parametrize("sats", ["20", "", "1.5", "1000001", "500"])

@@ -30,6 +30,9 @@ PAGES = "/tip/"
 """The start of a shorter path for the same answers."""
 
 _THANKS_S = 86_400
+_MOST_TICKETS = 8
+"""A page that is loaded again has a new invoice. Its URL keeps the earlier tickets, since one may yet be paid."""
+
 _MISTAKES = "invalid-amount", "invalid-note", "amount-too-large", "amount-too-small"
 
 
@@ -91,8 +94,9 @@ class Address:
             return await self._form(request, str(error))
         comment = _comment(request)
         ticket = macaroon(self._key, invoice.payment_hash, self._own.route, invoice.expires_s + _THANKS_S)
-        query = {"sats": request.query_params["sats"], "comment": comment, "ticket": url_safe(ticket)}
-        return await self._pages.tip_offer(self._text, comment, invoice, f"?{urlencode(query)}")
+        tickets = [*self._tickets(request).values(), url_safe(ticket)][-_MOST_TICKETS:]
+        query = {"sats": request.query_params["sats"], "comment": comment, "ticket": tickets}
+        return await self._pages.tip_offer(self._text, comment, invoice, f"?{urlencode(query, doseq=True)}")
 
     async def _form(self, request: Request, problem: str = "") -> Response:
         form = TipForm(
@@ -108,11 +112,15 @@ class Address:
         return await self._pages.tip_form(form)
 
     async def _is_paid(self, request: Request) -> bool:
-        route = self._own.route
-        terms = read_macaroon(self._key, request.query_params.get("ticket", ""), route, time.time())
-        return terms is not None and bool(
-            await self._checkout.preimages(request, route, [terms.payment_hash])
-        )
+        return bool(await self._checkout.preimages(request, self._own.route, list(self._tickets(request))))
+
+    def _tickets(self, request: Request) -> dict[bytes, str]:
+        """Return the query's valid tickets by payment hash, oldest first."""
+        tickets = {}
+        for text in request.query_params.getlist("ticket")[-_MOST_TICKETS:]:
+            if terms := read_macaroon(self._key, text, self._own.route, time.time()):
+                tickets[terms.payment_hash] = text
+        return tickets
 
     async def _invoice(self, request: Request, field: str, unit: str) -> Invoice:
         """Return an invoice for the amount in one field of the query, which counts `msat` or `sat`."""

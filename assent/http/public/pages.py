@@ -15,6 +15,7 @@ from starlette.responses import HTMLResponse, Response
 
 from assent._client.settings.public_config import Price
 from assent.http.threads import WorkThread, stop_threads
+from cluster.errors import StateError
 from cluster.features.channels.protocol.unstored import MAX_COMMENT_CHARS
 from policy.profile.wording import counted
 from taproot.spend import Invoice
@@ -77,10 +78,12 @@ class Pages:
         """End the thread that draws."""
         stop_threads([self._drawing])
 
-    async def pass_offer(self, price: Price, invoice: Invoice) -> Response:
+    async def pass_offer(self, price: Price, invoice: Invoice, *, has_exceptions: bool) -> Response:
         """Return the page that sells a pass, and then loads its own URL again."""
         pages = "this site" if price.path == "/" else f"everything under {price.path}"
         lead = f"This opens {pages} for {_period(price.pass_s)}, in this browser."
+        if has_exceptions:
+            lead += " Parts with a price of their own are not included."
         payment = await self._payment(invoice, "", "Allow cookies before you pay, since one keeps your pass.")
         return self._page(f"Pay {price.sats:,} sat to read on", _fill("<p>{}</p>{}", lead, payment), 402)
 
@@ -120,11 +123,15 @@ class Pages:
         return self._page(title, _fill("<p>{}</p>{}", _sentence(reason), again), status)
 
     async def _payment(self, invoice: Invoice, next_url: str, warning: str) -> _Html:
+        try:
+            code = await self._linked_code(invoice.text)
+        except StateError:  # a flood fills the queue, and must not turn away a buyer who has got an invoice
+            code = _Html("<p>The site is too busy to draw a QR code. Use the link, or copy the invoice.</p>")
         return _fill(
             _PAYMENT,
             hash=invoice.payment_hash.hex(),
             life_s=int(invoice.expires_s - time.time()),  # the browser's own date may be wrong
-            code=await self._linked_code(invoice.text),
+            code=code,
             invoice=invoice.text,
             next=next_url,
             warning=warning,
@@ -193,7 +200,8 @@ _PAYMENT = """
 </section>
 <p id="status" role="status"></p>
 <a id="again" class="button" href="" hidden>Get a new invoice</a>
-<noscript><p>{warning} The invoice lasts ten minutes.</p><a class="button" href="{next}">I have paid</a></noscript>
+<noscript><p>{warning} The invoice lasts ten minutes.</p><a class="button" href="{next}">I have paid</a>
+<p>If this page comes back, do not pay again. Wait a moment, and use that link once more.</p></noscript>
 <script type="module">{script}</script>
 """
 

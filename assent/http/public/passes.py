@@ -15,7 +15,7 @@ from urllib.parse import unquote
 from assent._client.settings.public_config import Price
 from cluster.errors import Refused, UsageError
 
-__all__ = ["PassTerms", "admits", "macaroon", "price_of", "read_macaroon", "url_safe"]
+__all__ = ["PassTerms", "admits", "has_prices_below", "macaroon", "price_of", "read_macaroon", "url_safe"]
 
 # A server may cut, merge, resolve or decode these again, and then serve another path than the one that was judged.
 _AMBIGUOUS = re.compile(r"[\x00-\x1f\x7f\ufffd\\;%?#]|//|[. ](?:/|$)")
@@ -50,6 +50,11 @@ def price_of(prices: Sequence[Price], uri: str) -> Price:
             "this path has no price; check its spelling, or add it under `paywall`", code="unpriced-path"
         )
     return price
+
+
+def has_prices_below(prices: Sequence[Price], price: Price) -> bool:
+    """Return True if a part of a price's path has a price of its own, which its pass does not open."""
+    return any(other != price and _covers(price.path, other.path) for other in prices)
 
 
 def _covers(prefix: str, path: str) -> bool:

@@ -13,7 +13,7 @@ from assent._client.settings.public_config import Price, PublicConfig
 from assent.http.public.checkout import Checkout
 from assent.http.public.cookies import PassCookies
 from assent.http.public.pages import POLL_HEADER, Pages, is_browser, unpaid_reply
-from assent.http.public.passes import admits, macaroon, price_of
+from assent.http.public.passes import admits, has_prices_below, macaroon, price_of
 from cluster.errors import UsageError
 
 __all__ = ["Paywall"]
@@ -63,7 +63,8 @@ class Paywall:
         token = macaroon(self._key, invoice.payment_hash, price.path, until_s)
         text = b64encode(token).decode()
         if is_browser(request):
-            response = await self._pages.pass_offer(price, invoice)
+            has_exceptions = has_prices_below(self._config.paywall, price)
+            response = await self._pages.pass_offer(price, invoice, has_exceptions=has_exceptions)
         else:
             terms = {"path": price.path, "price_sats": price.sats, "valid_until": until_s}
             response = JSONResponse({**terms, "macaroon": text, "invoice": invoice.text}, 402)
