@@ -227,7 +227,7 @@ CHANNEL_SCHEMAS = {
         "invoice": "The BOLT 11 text to give to the payer. Empty once `keep_channel_history` has deleted it.",
         "key": "The key with which it was created, if any.",
         "amount_msat": "The amount that it asks for.",
-        "note": "Its description.",
+        "note": "Its description. For a sale, its route, and then any comment that a stranger wrote.",
         "status": "Where it stands.",
         "created_ms": "When it was created, in Unix milliseconds.",
         "expires_ms": "When it expires, in Unix milliseconds.",
