@@ -7,6 +7,7 @@ from worlds.channel_savings import Saver, Unopened
 from worlds.channels import ADDRESS
 from worlds.homely import PASS
 
+from assent._client.syncing.state import SyncedWallet
 from cluster.features.channels.host.inviting import Inviter
 from cluster.features.channels.host.members import Members
 
@@ -56,15 +57,25 @@ def test_a_script_moves_nothing_at_a_high_rate_that_the_host_names(saver, monkey
     assert accept(saver, *FROM, fails=4)["error"]["code"] == "not-confirmed" and not moves(saver)
 
 
-@pytest.mark.parametrize("agrees", [False, True])
-def test_a_terminal_asks_for_the_peer_and_offers_the_move(saver, monkeypatch, agrees):
-    answers = ["lnd.example", saver.peer, "yes" if agrees else "no"]
+def at_a_terminal(monkeypatch, answers):
     monkeypatch.setattr("assent.cli.channel.accepting.is_started_by_hand", lambda: True)
     monkeypatch.setattr("assent.cli.channel.accepting.has_person", lambda call: True)
     monkeypatch.setattr("assent.cli.call.PassphraseSource.asks", True)
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("click.prompt", lambda *_, **__: answers.pop(0))
     monkeypatch.setattr(Inviter, "_listen", lambda inviter, asked: iter(()))
+
+
+def test_an_offer_that_high_fees_prevent_leaves_the_peers_command(saver, monkeypatch):
+    at_a_terminal(monkeypatch, [])
+    monkeypatch.setattr(SyncedWallet, "rate", lambda wallet: 5_000)
+    printed = saver.printed("channel", "accept", "--call", saver.peer, "--bits", "9", *PASS)
+    assert "lncli" in printed and not moves(saver)
+
+
+@pytest.mark.parametrize("agrees", [False, True])
+def test_a_terminal_asks_for_the_peer_and_offers_the_move(saver, monkeypatch, agrees):
+    at_a_terminal(monkeypatch, answers := ["lnd.example", saver.peer, "yes" if agrees else "no"])
     printed = saver.printed("channel", "accept", "shop.example", *OPTIONS, *PASS, fails=5 if agrees else 0)
     assert not answers and len(moves(saver)) == agrees and ("lncli" in printed) != agrees
     if not agrees:

@@ -181,7 +181,7 @@ def _topped_up(call: Call, done: Accepting, savings: Savings, move: Callable[[],
     call.output.interruption_advice = "run the same command again to continue, which moves nothing twice"
     try:
         return replace(done, missing_sats=move())
-    except (ChainError, Refused) as error:
+    except (ChainError, Refused, UsageError) as error:
         if savings.agrees is None:
             raise
         if error.code != "not-confirmed":
