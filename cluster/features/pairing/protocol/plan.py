@@ -23,6 +23,7 @@ from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.roster.public_part import PublicPart, entry_of, own_entry
 from cluster.protocol.roster.roster import Entry, Name, Roster, check_roster, digest
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import FROST_SCHEME, Charter, check_charter
 from curve import tagged_hash
 from policy.profile.profile import Profile
@@ -161,6 +162,8 @@ def read_plan(
         profiles = tuple(profile_of(text) for text in plan.policies)
         if any(profile.network.value != roster.network for profile in profiles):
             raise ValueError("a policy is for another network")
+        if plan.set_up == SELLER:
+            _check_seller(roster, charter, profiles)
         index = [seat.identity for seat in devices_of(roster)].index(part.identity)
         if plan.commitments[index] != own_commitment:
             raise ValueError("the plan lists a commitment that this device did not make")
@@ -194,20 +197,24 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
         raise ValueError("not every device is a member of the wallet")
     if (charter.scheme, charter.index) != (FROST_SCHEME, 0):
         raise ValueError("the wallet has an unexpected signature scheme or key index")
-    if charter.outsiders or charter.leaves or charter.favourite:
+    if charter.outsiders or charter.leaves or charter.favourite or is_channel_wallet(charter):
         raise ValueError("the wallet has an additional way to spend")
     if charter.t < LEAST_THRESHOLD:
         raise ValueError("one device alone could spend")
-    if plan.set_up == SELLER:
-        _check_seller(roster, charter)
 
 
-def _check_seller(roster: Roster, charter: Charter) -> None:
-    """Raise ValueError unless all devices can be members of a channel wallet. Only a computer has a client."""
+def _check_seller(roster: Roster, charter: Charter, profiles: Sequence[Profile]) -> None:
+    """Raise ValueError unless the channel wallet will be as the summary shows it. Only a computer has a client."""
     if roster.people or len(roster.nodes) not in SELLER_DEVICES or len(roster.clients) != len(roster.nodes):
         raise ValueError("a seller's set-up needs 3 to 7 computers, and no phone or other device")
     if charter.name == CHANNEL_WALLET:
         raise ValueError("both wallets have the same name")
+    if any(profile.channel_rules for profile in profiles):
+        raise ValueError("a policy has rules for channels that the summary would not show")
+    # Only these names tell the members which dealer shares the host's device.
+    first = (roster.clients[0].name, roster.coordinators[0].name)
+    if first not in {(client_name(node.name), coordinator_name(node.name)) for node in roster.nodes}:
+        raise ValueError("the first device's client and coordinator are not named after it")
 
 
 def _check_clients(roster: Roster, name: str, own: PublicPart | None) -> None:
@@ -222,6 +229,8 @@ def _check_clients(roster: Roster, name: str, own: PublicPart | None) -> None:
     listed = next((client for client in others if client.name == client_name(name)), None)
     if listed is not None and (own is None or listed != entry_of(own)):
         raise ValueError("the plan gives this device a client whose key it does not have")
+    if own is not None and roster.clients[0].name == own.name:
+        raise ValueError("the plan names the first device's client after this device")
 
 
 def _check_second_coordinator(roster: Roster, name: str, own: PublicPart | None) -> None:

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
+from profiles.shipped import texts
 from worlds.controlled import call
 from worlds.mainnet_channels import MainnetNodes
 from worlds.pairings import computer, meet, seat, table
@@ -25,16 +26,21 @@ from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitatio
 from cluster.features.pairing.protocol.retries import tries
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_shape import check_channel_shape
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.charter import check_charter
 from cluster.signer.node.owner_commands import Answer
 
 
-def paired(*names, threshold=3, joining=computer):
+def paired(*names, threshold=3, joining=computer, forge=lambda plan: plan):
     invitation = Invitation("127.0.0.1:1", os.urandom(SECRET_BYTES))
     seats = [seat(invitation, "home"), *(joining(invitation, name) for name in names)]
-    meet(table(invitation, seats[0], len(seats), set_up="seller", threshold=threshold), *seats)
+    server = table(invitation, seats[0], len(seats), set_up="seller", threshold=threshold)
+    make = server.make
+    server.make = lambda *devices: forge(make(*devices))
+    meet(server, *seats)
     return [one.read for one in seats]
 
 
@@ -60,6 +66,24 @@ def test_the_summary_warns_if_the_web_server_could_learn_the_savings(threshold):
 def test_a_plan_with_too_few_computers_or_a_phone_is_refused(names, joining):
     with pytest.raises(Misbehaviour, match="3 to 7 computers"):
         paired(*names, threshold=2, joining=joining)
+
+
+def test_the_first_device_cannot_hide_that_it_is_the_host_and_so_deal_on_mainnet():
+    def renamed(plan):
+        roster = decode(plan.roster, Roster)
+        hosts = (replace(roster.coordinators[0], name="relay"),)
+        return replace(plan, roster=encode(replace(roster, coordinators=hosts)))
+
+    with pytest.raises(Misbehaviour, match="not named after it"):
+        paired("a", "b", "c", forge=renamed)
+
+
+def test_no_policy_replaces_the_rules_for_channels_that_the_summary_shows():
+    def with_dealer(plan):
+        return replace(plan, policies=(texts("channels").text, *plan.policies[1:]))
+
+    with pytest.raises(Misbehaviour, match="rules for channels"):
+        paired("a", "b", "c", forge=with_dealer)
 
 
 @pytest.mark.parametrize(

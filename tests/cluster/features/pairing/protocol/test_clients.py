@@ -61,6 +61,15 @@ def test_a_client_whose_key_no_device_has_is_refused(name, victim):
         meet(server, seats[victim])
 
 
+def test_the_first_device_cannot_pass_its_client_off_as_another_computers():
+    server, *seats = devices()
+    changing_clients(server, lambda clients: (replace(clients[0], name="desk-client"),))
+    for one in seats:
+        server.receive(one.send(), 0)
+    with raises_code(Misbehaviour, "invalid-plan"):
+        meet(server, seats[1])
+
+
 def test_the_longest_name_gets_a_client_and_a_name_that_would_share_it_is_taken():
     invitation = fresh_invitation()
     home, long = seat(invitation, "home"), computer(invitation, "x" * 31)

@@ -29,7 +29,9 @@ from cluster.features.pairing.protocol.planning import (
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import spec_for_channels
 from cluster.protocol.wallets.charter import Charter, LeafPlan, Outsider
+from cluster.protocol.wallets.scheme_table import spec_of
 
 NAMES = ("home", "offline", "phone")
 
@@ -201,6 +203,11 @@ def refused(invitation, says: str, wanted: int = 3, **fields) -> None:
 def test_a_wallet_with_a_leaf_is_not_taken(invitation):
     leaf = LeafPlan("heir", "pk", (0,), 1)
     refused(invitation, "additional way to spend", charter={"leaves": (leaf,)})
+
+
+def test_nor_a_channel_wallet_whose_policy_no_screen_shows(invitation):
+    spec = spec_for_channels(spec_of("frost"), 1, bytes(32))
+    refused(invitation, "additional way to spend", charter={"spec": spec})
 
 
 def test_nor_one_with_an_outsider_or_of_another_kind(invitation):
