@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from assent._device.members.reviewing import check_fingerprint
 from assent._device.members.voters import Voter
 from assent._device.selling.finish import Terms, finish_selling
 from assent._device.selling.plan import channel_charter
-from assent.cli.call import Call
+from assent.cli.call import Call, PassphraseSource
 from assent.cli.inbox.member_options import MemberOptions
 from assent.cli.inbox.member_questions import MemberQuestions
 from assent.cli.joining.screen import show_wallet
@@ -36,6 +37,9 @@ from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["TerminalSeller", "selling"]
 
+_SITTING_S = 600
+"""How long after the pairing the web server is added without the passphrase."""
+
 
 def selling(call: Call, chain: str) -> FinishSelling:
     """Return the rest of a seller's set-up, at this terminal. `chain` is the backend that was given as an option."""
@@ -54,6 +58,7 @@ class TerminalSeller:
         self._call = replace(call, datadir=datadir.root, network=datadir.network)
         self._datadir, self._chain = datadir, chain
         self._charter: Charter = channel_charter(plan)
+        self._paired_s = time.time()
         call.output.interruption_advice = "run this command again to resume; all that is made stays valid"
 
     def _questions(self, address: str = "") -> MemberQuestions:
@@ -90,6 +95,14 @@ class TerminalSeller:
         """Say who is invited, and return the inviter's prompts."""
         self._call.output.talk("\nThe last newcomer is the web server. Use another machine than this one.")
         return TerminalHost(self._call, None)
+
+    def confirm_owner(self) -> None:
+        """Prompt for the passphrase once the pairing is ten minutes old."""
+        if self._call.passphrase.asks and abs(time.time() - self._paired_s) > _SITTING_S:
+            self._call.output.talk(
+                "This screen has waited for a while, so the web server needs your passphrase."
+            )
+            replace(self._call, passphrase=PassphraseSource()).unlock(self._datadir).wipe()
 
     def knows_receiver(self, voter: Voter, change_id: str) -> bool:
         """Ask for two words of the web server's fingerprint, which is never shown here, until they fit."""

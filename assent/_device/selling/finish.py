@@ -78,6 +78,9 @@ class Seller(Protocol):
     def host(self) -> Host:
         """Return the prompts with which the first device invites the web server."""
 
+    def confirm_owner(self) -> None:
+        """Ask for the passphrase again after a long wait, in which another person may have come to this screen."""
+
     def knows_receiver(self, voter: Voter, change_id: str) -> bool:
         """Return True once words from the web server's screen fit the change, or False if the owner refuses it."""
 
@@ -135,7 +138,7 @@ def finish_selling(
     report(MakingChannelWallet())
     channels = _make_channel_wallet(device, plan, seller, report, proposes=proposes)
     seller.show_wallets(savings, channels, write_first_sheet(device.datadir.backup_file(CHANNEL_WALLET)))
-    voter = NodeVoter(Node(device.datadir), lambda: device.signer)
+    voter = NodeVoter(Node(device.datadir), partial(_attended_signer, device, seller))
     vacancy = receiver_addition(receiver_name(plan), CHANNEL_WALLET, voter.roster_store())
     is_approved = True
     if proposes:
@@ -145,6 +148,11 @@ def finish_selling(
         is_approved = _answer(voter, vacancy, seller, patience_ms(plan) / 1000)
     report(ReceiverAnswered(receiver_name(plan), is_approved))
     return savings
+
+
+def _attended_signer(device: Device, seller: Seller) -> Signer:
+    seller.confirm_owner()
+    return device.signer
 
 
 def _nearby_address(invitation: Invitation, place: int) -> str:

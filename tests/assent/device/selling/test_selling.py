@@ -12,14 +12,14 @@ from worlds.mainnet_channels import MainnetNodes
 from worlds.pairings import computer, meet, seat, table
 
 from assent._device.joining.start import WalletOptions
-from assent._device.selling.finish import approve_channel_wallet
+from assent._device.selling.finish import _attended_signer, approve_channel_wallet
 from assent._device.selling.plan import channel_charter, fills_only, receiver_name
 from assent.cli import selling
-from assent.cli.call import Call
+from assent.cli.call import Call, PassphraseSource
 from assent.cli.joining.selling_summary import selling_lines
 from assent.cli.output import Output
 from assent.node import Node
-from cluster.errors import Misbehaviour, Refused, UsageError
+from cluster.errors import Misbehaviour, Refused, UsageError, WrongPassphrase
 from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitation
@@ -42,6 +42,24 @@ def paired(*names, threshold=3, joining=computer, forge=lambda plan: plan):
     server.make = lambda *devices: forge(make(*devices))
     meet(server, *seats)
     return [one.read for one in seats]
+
+
+def test_a_screen_that_was_left_alone_adds_no_web_server_without_the_passphrase(tmp_path, monkeypatch):
+    def unlock(call, datadir):
+        assert not call.passphrase.kept
+        raise WrongPassphrase("wrong")
+
+    monkeypatch.setattr(Call, "unlock", unlock)
+    monkeypatch.setattr(selling, "channel_charter", lambda plan: None)
+    monkeypatch.setattr("time.time", lambda: 1_000)
+    started = Call(Output(as_json=False), None, None, PassphraseSource(kept=[b"typed at the start"]))
+    seller = selling.TerminalSeller(started, DataDir(tmp_path, "regtest"), None, "")
+    device = SimpleNamespace(signer=bytes)
+    monkeypatch.setattr("time.time", lambda: 1_599)
+    assert _attended_signer(device, seller) is bytes
+    monkeypatch.setattr("time.time", lambda: 1_601)
+    with pytest.raises(WrongPassphrase):
+        _attended_signer(device, seller)
 
 
 def test_all_devices_derive_one_channel_wallet_that_shares_no_key_with_the_savings():
