@@ -101,6 +101,9 @@ TOR = "127.0.0.1:9050"
 ONION_HANDSHAKE_MS = 20_000
 """The handshake timeout for an onion service, where each of three round trips crosses six relays."""
 
+ONION_REDIAL_MS = 5_000
+"""The longest pause between calls to an onion service, each of which can make Tor build circuits and log a line."""
+
 NOT_READABLE = frozenset({zmq.SocketOption.ROUTER_MANDATORY, zmq.SocketOption.ROUTER_HANDOVER})
 """Options that libzmq cannot read back. Tests check their effect instead."""
 
@@ -146,11 +149,11 @@ def prepare_connecting(socket: zmq.Socket[bytes], endpoint: str, socks: str = ""
         prepare(socket, DEALER_OPTIONS, endpoint)
         return
     proxy = socks or TOR
-    prepare(
-        socket,
-        {**with_onion_timeout(DEALER_OPTIONS, endpoint), zmq.SocketOption.SOCKS_PROXY: proxy.encode()},
-        proxy,
-    )
+    through_tor: Options = {
+        zmq.SocketOption.SOCKS_PROXY: proxy.encode(),
+        zmq.SocketOption.RECONNECT_IVL_MAX: ONION_REDIAL_MS,
+    }
+    prepare(socket, {**with_onion_timeout(DEALER_OPTIONS, endpoint), **through_tor}, proxy)
 
 
 def with_onion_timeout(options: Options, endpoint: str) -> Options:

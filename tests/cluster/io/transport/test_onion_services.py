@@ -117,4 +117,5 @@ def test_without_a_setting_it_is_tor_itself_and_behind_it_only_this_machine() ->
         prepare_connecting(socket, ONION)
         assert socket.getsockopt_string(zmq.SOCKS_PROXY).rstrip("\0") == TOR
         assert socket.getsockopt(zmq.HANDSHAKE_IVL) > 15_000
+        assert socket.getsockopt(zmq.RECONNECT_IVL_MAX) >= 5_000
     assert listening_at(ONION) == "tcp://127.0.0.1:7711"
