@@ -30,6 +30,9 @@ MAX_ROUND_TRIP_MS = 3_000
 GONE_AFTER_MS = 2_500
 """A member counts as stopped if it sends nothing for this long and two round trips, although it was asked twice."""
 
+SLOW_FOR_MS = 86_400_000
+"""How long a member that has once answered later than that gets whole rounds, since it is slow and not stopped."""
+
 _MAX_RATE_KVB = 2**32
 """Keeps the sums that follow from a reported rate within the bounds of a status."""
 
@@ -47,6 +50,7 @@ class Members:
         self._called_ms: dict[int, int] = {}
         self._asked_ms: dict[int, int] = {}
         """When each member was first asked for a reply since its last message."""
+        self._slow_until_ms: dict[int, int] = {}
         self.signer_order = SignerOrder(group)
         self._reachable: tuple[Turn | None, list[int]] = None, []
         self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
@@ -229,9 +233,17 @@ class Members:
         """Note that a round waits for a member's reply."""
         self._asked_ms.setdefault(member, self._context.now_ms)
 
+    def note_answered(self, member: int, took_ms: int) -> None:
+        """Take the time of a reply, also of one whose round has ended."""
+        if took_ms >= GONE_AFTER_MS:
+            self._slow_until_ms[member] = self._context.now_ms + SLOW_FOR_MS
+
     def can_replace(self, signers: Collection[int], waited_ms: int) -> bool:
         """Return True if these awaited signers have all stopped or are starting, and w other members are there."""
         responsive, now_ms = self._responsive(), self._context.now_ms
+        # Slow signers would else be replaced by each other for ever.
+        if any(now_ms < self._slow_until_ms.get(i, 0) for i in signers):
+            return False
         # One may have answered an earlier order just before it stopped.
         silent_ms = (
             min(waited_ms, now_ms - self._heard_ms.get(i, 0)) for i in responsive.intersection(signers)

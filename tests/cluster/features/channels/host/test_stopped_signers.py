@@ -1,6 +1,8 @@
 # tier: ci
 """A member that restarts or stops delays one payment briefly, and costs one exit lock. All times are simulated."""
 
+from dataclasses import replace
+
 import pytest
 from worlds.channel_members import HOST
 from worlds.distant_channels import MSAT, Distant
@@ -8,7 +10,10 @@ from worlds.distant_channels import MSAT, Distant
 from cluster.features.channels.host import ports
 from cluster.features.channels.host.members import GONE_AFTER_MS
 from cluster.features.channels.host.rounds import ROUND_MS
-from cluster.features.channels.protocol.signing_orders import Draft
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.protocol.signing_orders import Draft, Parts
+from cluster.protocol.messages.kinds import Kind
+from lightning.values import decode
 
 
 class Shop(Distant):
@@ -27,6 +32,27 @@ class Shop(Distant):
         began_ms = self.now.monotonic_ms
         assert isinstance(self.be_paid(invoice)[0], bytes)
         return self.now.monotonic_ms - began_ms
+
+
+class SlowShop(Shop):
+    """A member in `signing_ms` takes that long for each new signature, and sends nothing meanwhile."""
+
+    def __init__(self):
+        self.signing_ms, self._busy_until_ms, self._signed = {}, {}, set()
+        super().__init__()
+
+    def _delayed(self, envelope):
+        name, now_ms = envelope.sender, self.now.monotonic_ms
+        if name not in self.signing_ms:
+            return super()._delayed(envelope)
+        until_ms = max(self._busy_until_ms.get(name, 0), now_ms) + 1
+        if envelope.kind is Kind.CHANNEL_REPLIES:
+            replies = decode(self._open(envelope).body.payload, Replies).replies
+            new = {reply.psigs for reply in replies if isinstance(reply, Parts)} - self._signed
+            self._signed |= new
+            until_ms += len(new) * self.signing_ms[name]
+        self._busy_until_ms[name] = until_ms
+        return [replace(envelope, delay_ms=until_ms - now_ms)]
 
 
 def test_after_each_restart_the_peer_is_called_back_at_most_once_and_no_timer_is_awaited():
@@ -87,6 +113,17 @@ def test_a_slow_signer_that_nobody_can_replace_is_awaited():
     shop.dark.clear()
     shop.wait(lambda: shop.peer.is_quiet)
     assert not shop.hang_ups
+
+
+@pytest.mark.parametrize("signing_ms", [(4_000, 4_000), (3_000, 5_000, 7_000, 9_000)])
+def test_signers_that_are_only_slow_cost_one_connection_each_at_most(signing_ms):
+    shop = SlowShop().accept()
+    shop.signing_ms = dict(zip(shop.node_names, signing_ms, strict=False))
+    for _ in range(2):
+        [htlc_id] = shop.peer.pay(shop.invoice(MSAT).invoice, shop.blocks.tip + 147)
+        assert shop.run(lambda: htlc_id in shop.peer.results and shop.peer.is_quiet, ms=120_000)  # noqa: B023
+        assert isinstance(shop.peer.results[htlc_id], bytes)
+    assert len(shop.hang_ups) <= len(signing_ms)
 
 
 def test_a_restart_of_the_host_costs_no_exit_lock_and_no_further_connection():
