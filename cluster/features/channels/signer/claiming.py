@@ -202,6 +202,11 @@ class Claiming:
         outlook = self.look()
         return None if outlook is None else outlook.view(channel_id)
 
+    def past_coins(self) -> tuple[bytes, ...]:
+        """Return the closed channels whose HTLCs need no wallet coins any more, by the member's latest view."""
+        outlook = self.look()
+        return () if outlook is None else outlook.past_coins
+
     def has_commitment(self, channel_id: bytes) -> bool:
         """Return True if the member holds a signed commitment of ours, or sees the funding coin spent."""
         trace = self._sight.traces.get(channel_id) if self._sight else None

@@ -5,7 +5,7 @@ The judge asks the gate with each verdict, and again right before each signature
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 
 from cluster.features.channels.protocol.forwards import is_undecided
 from cluster.features.channels.protocol.orders import NOT_READY
@@ -26,7 +26,7 @@ from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.log.deltas import Selection
-from lightning.log.receiving import channels_at_stake, deadlines_of, exits_at_once
+from lightning.log.receiving import deadlines_of, exits_at_once
 from lightning.log.state import Channel, Forwarding, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
 from lightning.views import ChannelView
@@ -48,6 +48,9 @@ FINAL_BLOCKS = 6
 Views = Callable[[bytes], ChannelView | None]
 """Returns what this member sees on the chain of the channel with an id."""
 
+PastCoins = Callable[[], Container[bytes]]
+"""Returns the closed channels whose HTLCs need no wallet coins any more."""
+
 _NO_VIEW = Reason(CHAIN_FRESH, 0, "this member has no fresh view of the wallet's coins", Outcome.WAIT)
 _GIVEN_UP = Reason(
     tags.ABANDONED,
@@ -60,11 +63,13 @@ _GIVEN_UP = Reason(
 class FundingGate:
     """Lets a funding transaction through only once its channel has an exit, and keeps the coins that exits need."""
 
-    def __init__(self, membership: Membership, judge: Judge, decisions: Decisions, views: Views) -> None:
+    def __init__(
+        self, membership: Membership, judge: Judge, decisions: Decisions, views: Views, past_coins: PastCoins
+    ) -> None:
         self._membership = membership
         self._judge = judge
         self._decisions = decisions
-        self._views = views
+        self._views, self._past_coins = views, past_coins
         self._coins: tuple[object, ExitCoins] | None = None
         self._searched: object = None
         self._unmined = Selection(lambda channel: channel.funding_inputs)
@@ -343,14 +348,15 @@ class FundingGate:
         if text := self._shortage(exits, left, forwards, is_funding=is_funding):
             yield _refusal(tags.EXIT_COIN, text)
             return
-        # The state keeps a closed channel's HTLCs until its outputs are swept, which can take weeks.
-        deadlines = {
-            (key, expiry) for key, expiry in deadlines_of(self._membership.being_paid) if expiry > self.tip
-        }
+        deadlines = {(key, expiry) for key, expiry in self._deadlines() if expiry > self.tip}
         count = len(exits) if forwards else exits_at_once(deadlines, deadlines)
         if self.exits_in_time(left) < min(count, self.exits_in_time()):
             text = f"{count} channels are being paid or may be, and would need these coins to close by force in time"
             yield Reason(tags.EXIT_COIN, 0, text, Outcome.WAIT)
+
+    def _deadlines(self) -> set[tuple[bytes, int]]:
+        # The state keeps a closed channel's HTLCs until its outputs are swept, which can take weeks.
+        return deadlines_of(self._membership.being_paid, self._past_coins())
 
     def _shortage(
         self, exits: list[Channel], left: ExitCoins, forwards: Sequence[Forwarding], *, is_funding: bool
@@ -373,7 +379,7 @@ class FundingGate:
         them whatever forwards need, so beside a forward it leaves enough for all as well.
         """
         state = self._membership.newest
-        at_stake = MAX_HTLCS * len(channels_at_stake(self._membership.being_paid))
+        at_stake = MAX_HTLCS * len({key for key, _ in self._deadlines()})
         incoming = at_stake if is_funding and not forwards else sum(limits)
         return incoming, sum(len(paying.parts) for paying in state.payments) + sum(
             map(is_undecided, forwards)

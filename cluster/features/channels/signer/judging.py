@@ -20,7 +20,7 @@ from cluster.features.channels.protocol.orders import (
 from cluster.features.channels.protocol.reports import Wishes
 from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request, TryChannel
 from cluster.features.channels.signer.decisions import Abandoned, Approved, Decisions, one_for_each_book
-from cluster.features.channels.signer.funding_gate import FundingGate, Views
+from cluster.features.channels.signer.funding_gate import FundingGate, PastCoins, Views
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.channels import ChannelPayload
@@ -64,11 +64,11 @@ _NO_CHAIN = "this member's chain backend is missing or behind", "see `chain:` in
 class Judging:
     """Applies this node's policy to the channels of one wallet. It also puts the wallet's `gate` before the judge."""
 
-    def __init__(self, membership: Membership, judge: Judge, views: Views) -> None:
+    def __init__(self, membership: Membership, judge: Judge, views: Views, past_coins: PastCoins) -> None:
         self._membership = membership
         self._judge = judge
         self.decisions = Decisions(membership)
-        self.gate = FundingGate(membership, judge, self.decisions, views)
+        self.gate = FundingGate(membership, judge, self.decisions, views, past_coins)
         judge.channel_gates[membership.wallet_id] = self.gate
 
     def apply(self, entry: Body) -> None:

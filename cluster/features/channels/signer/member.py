@@ -130,7 +130,7 @@ class Member:
         self.closes = OwnCloses(membership, judge, self.claiming)
         self.coming_back = ComingBack(membership, secrets, judge)
         self.follower.listeners.append(self.coming_back.certified)
-        self.judging = Judging(membership, judge, self.claiming.view)
+        self.judging = Judging(membership, judge, self.claiming.view, self.claiming.past_coins)
         self.expiries = MissedExpiries(membership, self.claiming, self.judging)
         self.follower.on_acknowledged = self.expiries.note_acknowledged
         self.exits = Exits(membership, secrets, self.expiries.forces_exit, self.closes)

@@ -153,8 +153,7 @@ class PreimageOpener:
         if (covered := self._gate.channels_covered()) is None:
             raise Refusal(NOT_READY, "this node's chain backend has not reported the wallet's coins")
         # If later invoices counted, a host could get some openings and then make the other members refuse theirs.
-        invoices, outlook = self._membership.state.accepted, self._claiming.look()
-        past_coins = () if outlook is None else outlook.past_coins
+        invoices, past_coins = self._membership.state.accepted, self._claiming.past_coins()
         deadlines = receiving.deadlines_of(invoices[: invoices.index(accepted) + 1], past_coins)
         if len({channel for channel, _ in deadlines}) > covered or self._are_too_many(deadlines, accepted):
             reason = "the wallet's confirmed coins could not pay for claiming this payment on chain"
