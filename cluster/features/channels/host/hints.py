@@ -8,7 +8,7 @@ from itertools import chain, zip_longest
 from msgspec.structs import replace
 
 from cluster.features.channels.host.allowances import Allowances
-from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.abilities import worth_hinting
 from cluster.features.channels.protocol.ability import Ability
@@ -20,12 +20,16 @@ from lightning.log.capacity import SMALL_HTLC_SATS
 from lightning.log.state import Channel
 from lightning.values import Refusal, Value
 from lightning.wire import messages as wire
+from lightning.wire.features import OUR_FEATURES
 
 MAX_HINTS = 6
 """More would make an invoice too long for a QR code that is easy to scan."""
 
 MAX_STORED, STORE_EVERY_MS = 8, 600_000
 """A channel's allowance of records, since its peer can sign new terms hundreds of times a second."""
+
+TERMS_WAIT_MS = 5_000
+"""How long invoices wait for a new channel's terms. lnd sends them as soon as the channel is ready."""
 
 _MAX_MSAT = 21 * 10**17
 _DISABLED = 2
@@ -56,6 +60,8 @@ class Hints:
         self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
         wallet.peer_at = self._peer_at
         self._unstored: dict[bytes, _Heard] = {}
+        self._awaited_ms: dict[tuple[bytes, bool], int] = {}
+        """Since when invoices wait for a channel's terms, before and after its peer has said that it is ready."""
         self._needed = wallet.shelves.add("invoiced", _Needed)
         self._given = wallet.shelves.add("given-hints", _Given)
         self.abilities: Callable[[], dict[bytes, Ability]] = dict
@@ -65,6 +71,17 @@ class Hints:
         """Return the channels that an invoice for this amount names, the best first, with what each can receive."""
         known = {key: each for key, each in abilities.items() if self.forwarding(key) is not None}
         return {key: known[key].receivable_msat for key in worth_hinting(known, msat)[:MAX_HINTS]}
+
+    def are_awaited(self) -> bool:
+        """Return True if a new channel's terms may come in a moment. An invoice without them would never name it."""
+        now_ms, channels = self._wallet.context.now_ms, self._wallet.channels
+        self._awaited_ms = {key: at_ms for key, at_ms in self._awaited_ms.items() if key[0] in channels}
+        since_ms = [
+            self._awaited_ms.setdefault((key, hosted.note.second_point is None), now_ms)
+            for key, hosted in channels.items()
+            if self.forwarding(key) is None and _may_send_terms(hosted)
+        ]
+        return any(now_ms - at_ms < TERMS_WAIT_MS for at_ms in since_ms)
 
     def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
         """Keep an update that the peer has signed, if it is about a channel with it."""
@@ -193,3 +210,9 @@ class Hints:
         # After a reorganisation the peer may keep the short id that the funding had first.
         heights = {note.view.funding_height, note.taken_height} - {0}
         return scid >> 40 in heights and scid & 0xFFFF == channel.terms.vout
+
+
+def _may_send_terms(hosted: Hosted) -> bool:
+    # A peer with exactly our features runs Assent, which sends none.
+    connection = hosted.connection
+    return connection is not None and connection.features != OUR_FEATURES and not hosted.is_ending

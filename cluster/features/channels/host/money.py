@@ -81,7 +81,7 @@ class Money:
         self._refill_at_ms = 0
         self._has_run = False
         self._held: list[tuple[Message, AddInvoices | SignInvoices]] = []
-        """The requests for new invoices that wait for the roll call."""
+        """The requests for new invoices that wait for the roll call, or for a new channel's terms."""
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
         wallet.opener.on_false = self.invoices.note_false
@@ -182,12 +182,15 @@ class Money:
         send_news(self._wallet, message, replace(news, cursors=(cursor, receipts.end(client))))
 
     def _send_held(self) -> None:
-        wallet = self._wallet
-        if not self._held or (len(self._held) < _MAX_HELD and wallet.members.is_call_open()):
+        wallet, may_wait = self._wallet, len(self._held) < _MAX_HELD
+        if not self._held or (may_wait and wallet.members.is_call_open()):
             return
         held, self._held = self._held, []
         for message, asks in held:
-            send_news(wallet, message, self._new_invoices(asks, message.header.sender))
+            if may_wait and isinstance(asks, AddInvoices) and self.hints.are_awaited():
+                self._held.append((message, asks))
+            else:
+                send_news(wallet, message, self._new_invoices(asks, message.header.sender))
 
     def _new_invoices(self, asks: AddInvoices | SignInvoices, client: bytes) -> News:
         if isinstance(asks, AddInvoices):
