@@ -1,5 +1,7 @@
 """What is announced as receivable is what the host accepts, and whatever stops a sale is named."""
 
+from collections import Counter
+
 import pytest
 from worlds.channel_members import HOST
 from worlds.forwarding import send_terms
@@ -13,10 +15,14 @@ from assent.events import ignore
 from assent.service.events import ChannelsChecked
 from assent.service.status import StatusBoard
 from cluster.errors import Refused
-from cluster.features.channels.host import receiving, takings
+from cluster.features.channels.host import accounts, means, receiving, takings
+from cluster.features.channels.host.hints import TERMS_WAIT_MS
 from cluster.features.channels.protocol.payments import AddInvoices
 from cluster.features.channels.protocol.receivable import Sale
+from lightning.invoices import read_payable
 from lightning.onion.codes import Code
+from lightning.values import MAX_HTLCS
+from lightning.wire.features import MESSAGES_ALONG_CHANNELS
 
 PRICE = [Sale(ROUTE, SMALL_MSAT, SMALL_MSAT)]
 
@@ -71,6 +77,52 @@ def test_our_own_commitment_binds_the_coins_until_its_htlc_is_claimed_six_blocks
     shop.mine()
     shop.run(ms=1_000)
     assert is_paid(shop.buy(shop.offer()))
+
+
+def test_a_closed_channels_payment_leaves_the_coins_to_a_funding_after_six_confirmations():
+    shop = Seller()
+    old = shop.add_channel()
+    shop.leave_unsettled(old)
+    shop.close_by_peer(old)
+    gate = shop.member("node1").judging.gate
+    assert gate._htlcs([], (), is_funding=True) == (MAX_HTLCS, 0)
+    shop.mine(5)
+    shop.run(ms=1_000)
+    assert shop.member("node1").membership.being_paid and gate._htlcs([], (), is_funding=True) == (0, 0)
+
+
+def test_a_peer_that_stays_connected_but_does_not_settle_stops_large_sales_in_other_channels(monkeypatch):
+    shop = Seller(coin_sats=RESERVE_SATS + 50_000)
+    monkeypatch.setattr(accounts, "UNANSWERED_MS", means.SLOW_PEER_MS)
+    small = shop.add_channel(900_000)
+    shop.leave_unsettled(small)
+    shop.add_channel()
+    shop.run(ms=means.SLOW_PEER_MS + 1_000)
+    assert isinstance(shop.offer(), Refused)
+    assert ["unsettled payment" in each.text for each in shop.about_sales()] == [True, True]
+
+
+def test_a_payment_waits_for_the_coins_of_a_channel_that_settles_late():
+    shop = Seller(coin_sats=RESERVE_SATS + 50_000)
+    slow, other = shop.add_channel(), shop.add_channel(900_000)
+    invoice, late = shop.offer(), []
+
+    def fall_behind(fulfil):
+        del slow._on_UpdateFulfillHtlc
+        late.append(fulfil)
+        slow.receive = late.append
+
+    slow._on_UpdateFulfillHtlc = fall_behind
+    shop.start_paying(shop.offer(), slow)
+    shop.wait(lambda: late)
+    shop.run(ms=means.SLOW_PEER_MS + 1_000)
+    result = shop.start_paying(invoice, other)
+    shop.run(ms=1_000)
+    assert result() is None and findings(shop)["channel-exit-coins"].severity == "warning"
+    del slow.receive
+    for message in late:
+        slow.receive(message)
+    shop.wait(lambda: is_paid(result()), ms=5_000)
 
 
 def test_members_without_a_view_stop_sales_at_once_and_everybody_says_why():
@@ -140,6 +192,50 @@ def test_no_stranger_or_app_gets_an_invoice_before_the_peer_has_sent_its_terms()
     assert not shop.status().receivable.most_msat and len(shop.about_sales()) == 2
     send_terms(shop)
     assert for_app().invoice and not shop.about_sales()
+
+
+def with_new_channel_of_another_program():
+    shop = Seller()
+    shop.peer.sides[0].features |= {MESSAGES_ALONG_CHANNELS + 1}
+    shop.add_channel(sends_terms=False)
+    return shop
+
+
+def test_an_early_invoice_waits_for_the_peers_terms():
+    shop = with_new_channel_of_another_program()
+    run = shop.run
+
+    def send_terms_late(*_, **__):
+        del shop.run
+        run(ms=2_000)
+        send_terms(shop)
+
+    shop.run = send_terms_late
+    assert read_payable(shop.invoice(LARGE_MSAT).invoice, shop.network).hints
+
+
+def test_invoices_wait_only_once_for_terms_that_never_come():
+    shop, waits_ms = with_new_channel_of_another_program(), []
+    for _ in range(2):
+        start_ms = shop.now.monotonic_ms
+        invoice = shop.invoice(LARGE_MSAT)
+        waits_ms.append(shop.now.monotonic_ms - start_ms)
+    assert waits_ms[1] < 1_000 < TERMS_WAIT_MS <= waits_ms[0] < TERMS_WAIT_MS + 1_000
+    assert is_paid(shop.be_paid(invoice)[0])
+
+
+def test_a_flood_of_page_views_calls_each_member_once_a_second_and_none_waits_for_one_that_is_off():
+    shop = Seller(3, 4)
+    shop.add_channel()
+    shop.stop("node3")
+    members, called = shop.hosted().parts.members, []
+    call, first_ms = members.call, shop.now.monotonic_ms
+    members.call = lambda: called.extend(due := call()) or due
+    for _ in range(12):
+        shop.run(ms=250)
+        start_ms = shop.now.monotonic_ms
+        assert not isinstance(shop.offer(), Refused) and shop.now.monotonic_ms - start_ms < 500
+    assert 0 < max(Counter(called).values()) <= 1 + (shop.now.monotonic_ms - first_ms) // 1_000
 
 
 def test_the_advice_is_to_accept_a_channel_and_then_to_renew_it(monkeypatch):

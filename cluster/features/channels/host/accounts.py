@@ -187,12 +187,7 @@ def _present(workers: ChannelWorkers) -> ChannelFacts:
 
 
 def _is_unanswered(hosted: Hosted) -> bool:
-    talk, channel = hosted.talk, hosted.channel
-    if talk is None or not talk.is_live or talk.stall is None or hosted.awaited:
-        return False
-    numbers, since_ms = talk.stall
-    is_same = numbers == (channel.ours[-1].number, channel.theirs[0].number)
-    return is_same and hosted.wallet.context.now_ms - since_ms >= UNANSWERED_MS
+    return hosted.unanswered_ms >= UNANSWERED_MS
 
 
 def _cause(workers: ChannelWorkers, listed: HostedChannel) -> Refused | None:

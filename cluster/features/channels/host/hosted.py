@@ -247,6 +247,16 @@ class Hosted:
         return is_live and self.needs_peer and not self.is_exiting and not self.is_outdated
 
     @property
+    def unanswered_ms(self) -> int:
+        """For how long the connected peer has owed its answer to the channel's last update."""
+        talk = self.talk
+        if talk is None or not talk.is_live or talk.stall is None or self.awaited:
+            return 0
+        (numbers, since_ms), channel = talk.stall, self.channel
+        is_same = numbers == (channel.ours[-1].number, channel.theirs[0].number)
+        return self.wallet.context.now_ms - since_ms if is_same else 0
+
+    @property
     def reason_to_close(self) -> Reason | None:
         """Why the channel closes by itself, if it does."""
         channel, wallet = self.logged, self.wallet

@@ -17,6 +17,9 @@ from lightning.log.queries import receivable_msat
 from lightning.log.receiving import deadlines_of, exits_at_once
 from lightning.log.state import State
 
+SLOW_PEER_MS = 5_000
+"""A peer that owes an answer for this long may never settle."""
+
 
 class Means:
     """The wallet's means in one state, by the members' present reports. It counts coins as `PreimageOpener` does.
@@ -36,6 +39,8 @@ class Means:
         stalled = {key for key in paid if not self._is_ready(key)}
         unsettled = (each for each in state.accepted if any(part.channel in stalled for part in each.parts))
         self.bound = {key for key, _ in deadlines_of(unsettled, past_coins)}
+        hindered = (wallet.channels.get(key) for key in self.bound & stalled)
+        self._may_settle = any(each is not None and not each.is_ending for each in hindered)
         silence, no_room, no_view = members.silence(), members.lacking_room(), members.lacking_view()
         self.of_members = ChannelFacts(
             silence=None if silence is None else shown(silence),
@@ -55,6 +60,7 @@ class Means:
             is_view_awaited=shared.is_view_awaited,
             lacks_coins=lacks_coins,
             are_coins_bound=lacks_coins and bool(self.bound),
+            are_coins_awaited=lacks_coins and self._may_settle,
         )
 
     def covers(self, channels: Set[bytes]) -> bool:
@@ -87,4 +93,4 @@ class Means:
 
     def _is_ready(self, channel_id: bytes) -> bool:
         hosted = self._wallet.channels.get(channel_id)
-        return hosted is not None and hosted.takes_htlcs
+        return hosted is not None and hosted.takes_htlcs and hosted.unanswered_ms < SLOW_PEER_MS

@@ -176,7 +176,7 @@ def receiving_stop(channel: Channel, facts: ChannelFacts, msat: int) -> Stop | N
     if facts.no_view is not None:
         return Stop(_told(Limit.NO_VIEW, facts.no_view), may_pass=facts.is_view_awaited)
     if facts.lacks_coins and not capacity.is_small(msat):
-        return Stop(COINS_BOUND if facts.are_coins_bound else _NO_COINS)
+        return Stop(COINS_BOUND if facts.are_coins_bound else _NO_COINS, may_pass=facts.are_coins_awaited)
     return None
 
 

@@ -33,6 +33,7 @@ class ChannelFacts(Value, frozen=True):
         cause: the host's reason, unlike `HostedChannel.trouble` never the refusal of a request.
         lacks_coins: the wallet's coins could not claim a payment in it on chain.
         are_coins_bound: that is so because a channel that is closing or hindered still needs them.
+        are_coins_awaited: such a channel is only hindered, and frees them as soon as its peer settles.
         no_view: whose chain backend to check, if too few members see the chain to release a preimage.
         is_view_awaited: that began only just now, as when members restart.
         forwarding: None until the peer has sent its `channel_update`.
@@ -72,5 +73,6 @@ class ChannelFacts(Value, frozen=True):
     locks_a_day: U32 = 0
     uses_hint: bool = False
     are_coins_bound: bool = False
+    are_coins_awaited: bool = False
     no_view: Refused | None = None
     is_view_awaited: bool = False
