@@ -102,7 +102,7 @@ def test_a_payer_is_told_to_try_another_amount_only_if_that_can_help(purse, monk
         for wall.error, msat, expected in (
             (large, 500_000_000, (400, "amount-too-large")),
             (small, 100_000, (400, "amount-too-small")),
-            (large, 100_000, (503, "service-busy")),
+            (large, 21_000, (503, "service-busy")),
             (away, 500_000_000, (503, "service-busy")),
         ):
             answer = wall.request("GET", f"{TIPS}{msat}")
