@@ -508,6 +508,21 @@ def test_an_apps_text_stays_text(apps, cluster):
     assert len(cells) >= 2 and not any(cell.startswith("=") or "\x1b" in cell for cell in cells), cells
 
 
+def test_an_app_pays_an_invoice_without_an_amount_once_and_within_its_daily_sum(apps, cluster):
+    text, payment_hash = cluster.peer.network.invoice_without_amount(cluster.now_s)
+    for amount in (None, 0, -1, 1.5, True, "many", 10**30):
+        assert apps.pay(text, amount=amount) == "PAYMENT_FAILED", amount
+    assert apps.pay(text, amount=1_000_000_001) == "QUOTA_EXCEEDED"
+    first = apps.paid(text, amount=4_321)
+    assert first["preimage"]
+    assert apps.pay(text, amount="4321") == apps.pay(text) == first
+    for amount in (9_000, "4320", "many"):
+        assert apps.pay(text, amount=amount) == "PAYMENT_FAILED", amount
+    assert (
+        [each["amount"] for each in apps.listed()] == [cluster.peer.network.received[payment_hash]] == [4_321]
+    )
+
+
 def test_a_freeze_fails_new_payments_but_not_a_live_one(apps, cluster):
     text, preimage = cluster.peer_invoice(5_000)
     task = apps.hold(text)
@@ -543,14 +558,3 @@ def test_an_app_gets_no_invoice_and_no_refusal_while_the_store_is_down(apps, clu
         store_state_store(datadir, None)
         datadir.store_role_file.unlink()
         forget_uploader(datadir)
-
-
-def test_an_app_pays_an_invoice_without_an_amount_once_and_within_its_daily_sum(apps, cluster):
-    text, payment_hash = cluster.peer.network.invoice_without_amount(cluster.now_s)
-    for amount in (None, 0, -1, 1.5, True, "many", 10**30):
-        assert apps.pay(text, amount=amount) == "PAYMENT_FAILED", amount
-    assert apps.pay(text, amount=1_000_000_001) == "QUOTA_EXCEEDED"
-    assert apps.paid(text, amount=4_321) == apps.paid(text, amount="9000")
-    assert (
-        [each["amount"] for each in apps.listed()] == [cluster.peer.network.received[payment_hash]] == [4_321]
-    )

@@ -85,7 +85,7 @@ class Payer:
                 return shown, change
 
     async def pay(self, token: TokenRecord, key: str, invoice: Invoice, msat: object) -> Transaction:
-        """Return the connection's payment of this hash once it is paid. Only AppError means that none can be."""
+        """Return the connection's payment of this hash once it is paid. Only AppError means that the request failed."""
         self.wake(token.id, invoice.payment_hash)
         refusal = await self._thread.run_own(token, lambda w: self._start(w, token, key, invoice, msat))
         fee_due_s = 0.0
@@ -101,6 +101,8 @@ class Payer:
                 raise AppError("OTHER", shown.failure_reason)
             refusal = None
             if shown.preimage:
+                if not invoice.amount_msat:
+                    _check_amount(shown, msat)
                 fee_due_s = fee_due_s or time.monotonic() + _FEE_S
                 if shown.fees_paid is not None or time.monotonic() >= fee_due_s:
                     return shown
@@ -142,6 +144,18 @@ def _amount_msat(given: object) -> int | None:
     if given is None or (type(given) in {int, str} and re.fullmatch(r"[0-9]{1,19}", str(given))):
         return int(str(given or 0)) or None
     raise UsageError("`amount` must be a whole number of msat", code="invalid-amount")
+
+
+def _check_amount(paid: Transaction, given: object) -> None:
+    """Raise AppError if a request chooses another amount than was paid, since a receipt does not say how much."""
+    with suppress(UsageError):
+        if _amount_msat(given) in {None, paid.amount}:
+            return
+    raise AppError(
+        "PAYMENT_FAILED",
+        f"this request has paid nothing: the invoice was already paid with {paid.amount:,} msat; "
+        "ask the payee for a new invoice",
+    )
 
 
 def _remember(ledger: Ledger, key: str) -> bool:
