@@ -54,7 +54,7 @@ tiers:
   #     pays_only: wallet:savings
   #     outputs_up_to: 2
   #     fee_share_up_to: 2%
-  #     velocity: {window: 7d, fees: 40_000sat, per: kind}
+  #     velocity: {window: 7d, fees: 40_000sat, count: 40, per: kind}
   #   then: approve
   - name: everything   # larger channels and invoices, and transactions out of this wallet
     when: {pays_only: anyone}

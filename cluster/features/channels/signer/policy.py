@@ -68,7 +68,7 @@ _SAVINGS = """\
       pays_only: {wallet}
       outputs_up_to: 2
       fee_share_up_to: 2%
-      velocity: {{window: 7d, fees: 40_000sat, per: kind}}
+      velocity: {{window: 7d, fees: 40_000sat, count: 40, per: kind}}
     then: approve
 """
 

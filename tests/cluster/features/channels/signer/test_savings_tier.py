@@ -67,6 +67,12 @@ def test_a_thief_can_move_the_earnings_only_to_the_savings_and_burn_only_the_bud
     assert moved[0] and not moved[-1]
 
 
+def test_a_thief_cannot_split_the_earnings_by_many_cheap_moves():
+    seller = Seller("savings").set_up()
+    assert all(seller.moves("savings", 2_000, fee_sats=20) for _ in range(20))
+    assert not seller.moves("savings", 2_000, fee_sats=20)
+
+
 @pytest.mark.parametrize(
     ("names", "chosen"), [((), None), (("main",), "main"), (("main", "hot"), None), (("single",), None)]
 )
