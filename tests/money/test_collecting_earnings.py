@@ -13,6 +13,7 @@ from worlds.payees import SOLO
 from worlds.two_channels import ManyChannels
 
 import assent
+from assent._client.moving.retiring import retire_wallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, Refused, UsageError
 from cluster.signer.node.owner_commands import Freeze
@@ -140,6 +141,37 @@ def test_at_a_terminal_a_channel_closes_only_if_that_is_chosen(seller, monkeypat
     monkeypatch.setattr("click.termui.visible_prompt_func", lambda prompt: "close")
     seller.printed(*words, fails=WAITS)
     assert seller.phases() == ["closing"]
+
+
+def test_it_names_the_coin_that_frees_a_large_reserve(seller):
+    least_sats = seller.collect()["least_reserve_sats"]
+    text = seller.printed("channel", "collect", *PASS)
+    assert f"`assent pay wallet:channels {least_sats}sat --wallet vault`" in text
+    seller.earn(seller.cluster.wallet, least_sats)
+    done = seller.collect()
+    assert done["reserve_sats"] == least_sats
+    assert done["payment"]["outputs"][0]["sats"] > RESERVE_SATS - 2_000
+    assert len(seller.sent) == 1
+
+
+def test_an_earlier_move_does_not_pass_for_that_of_a_channels_balance(tmp_path, monkeypatch, capsys):
+    seller = seller_in(Unopened, tmp_path, monkeypatch, capsys)
+    seller.earn(seller.cluster.wallet, 900_000)
+    seller.collect(fails=WAITS)
+    close = "--close", seller.old[:8]
+    seller.collect(*close, fails=WAITS)
+    see_close(seller)
+    seller.bury()
+    seller.approve()
+    assert "an earlier move" in seller.collect(*close, fails=WAITS)["text"]
+
+
+def test_a_cancelled_move_is_not_retried_into_a_wallet_that_was_moved(tmp_path, monkeypatch, capsys):
+    seller = seller_in(Unopened, tmp_path, monkeypatch, capsys)
+    seller.earn(seller.cluster.wallet, 900_000)
+    seller("cancel", seller.collect(fails=WAITS)["payment"]["id"], "--wallet", "channels")
+    retire_wallet(seller.datadir, "vault")
+    assert seller.collect("--to", "vault", fails=UsageError.exit_code)["code"] == "invalid-payee"
 
 
 def test_a_freeze_stops_it(seller):

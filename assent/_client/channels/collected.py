@@ -17,6 +17,7 @@ class Collected(Struct, frozen=True):
         to: the name of the wallet that gets them.
         payment: the payment that moves them, or None if the wallet has nothing beyond its reserve.
         reserve_sats: the coins that stay for forced closes.
+        least_reserve_sats: the smallest coin that, once confirmed in the wallet, would free those.
         in_channels_sats: what is still ours in channels, also in those that are closing.
         channels: the open channels that have a balance of ours.
     """
@@ -24,5 +25,6 @@ class Collected(Struct, frozen=True):
     to: str
     payment: PaymentInfo | None
     reserve_sats: int
+    least_reserve_sats: int
     in_channels_sats: int
     channels: tuple[Channel, ...]

@@ -30,6 +30,7 @@ from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.following import wallet_beside
 from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.drafting.coins import classify
+from assent._client.payments.drafting.exit_reserve import least_reserve_sats
 from assent._client.payments.driving import waiting
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order, output_of
@@ -85,12 +86,20 @@ def collect(command: PaymentCommand, asked: Collecting) -> Collected:
         command.confirm = None  # the user has agreed to the move, and need not stay for the blocks
         channels = _wait_until_final(command, list(ways))
     order, is_open = _order(wallet, to, asked)
-    free_sats = sum(
-        held.coin.amount_sats for held in classify(wallet, wallet.ledger.state()).available.values()
-    )
-    payment = _move(command, order) if is_open or free_sats > 2 * DUST_SATS else None
-    reserve_sats = classify(wallet, wallet.ledger.state()).exit_reserve_sats
-    return Collected(to, payment, reserve_sats, held_in_channels_sats(wallet.ledger), _with_balance(channels))
+    payment = _move(command, order) if is_open or _has_free_coins(wallet) else None
+    if ways and is_open and _has_free_coins(wallet):
+        raise Waiting(
+            "this has only followed an earlier move, and the other coins move once that has confirmed; "
+            "run this command again to continue",
+            code="channel-waiting",
+        )
+    reserve = classify(wallet, wallet.ledger.state()).exit_reserve_sats, least_reserve_sats(wallet)
+    return Collected(to, payment, *reserve, held_in_channels_sats(wallet.ledger), _with_balance(channels))
+
+
+def _has_free_coins(wallet: SyncedWallet) -> bool:
+    available = classify(wallet, wallet.ledger.state()).available.values()
+    return sum(held.coin.amount_sats for held in available) > 2 * DUST_SATS
 
 
 def _savings_name(wallet: SyncedWallet) -> str:
@@ -124,6 +133,7 @@ def _order(wallet: SyncedWallet, to: str, asked: Collecting) -> tuple[Order, boo
             return order_with(os.urandom(16).hex()), False
         if state.status(state.payments[payment_id]) in OPEN:
             return order, True
+    order_with(os.urandom(16).hex())  # raises if the wallet was moved since a stopped payment got its address
     return order, False
 
 

@@ -92,7 +92,7 @@ def collect(
         if not is_asked:  # the passphrase comes before any summary, and a script expects no prompt after it
             command.confirm = None
         collected = collect_earnings(command, Collecting(to or "", renew, close, rate, choose))
-    _print(call.output, collected)
+    _print(call.output, collected, known.wallet.charter.name)
     if renew:
         call.output.talk(backup_advice(known.wallet.charter.name, is_open=True))
 
@@ -114,11 +114,11 @@ def _choose(call: Call, wallet: str, channel: Channel, others_sats: int) -> Way 
     return Way(answer)
 
 
-def _print(output: Output, collected: Collected) -> None:
-    output.give(collected, output.amounts("\n".join(_lines(collected))))
+def _print(output: Output, collected: Collected, wallet: str) -> None:
+    output.give(collected, output.amounts("\n".join(_lines(collected, wallet))))
 
 
-def _lines(collected: Collected) -> Iterator[str]:
+def _lines(collected: Collected, wallet: str) -> Iterator[str]:
     if (payment := collected.payment) is None:
         yield f"the wallet has no confirmed coins to move to {collected.to}"
     else:
@@ -126,6 +126,9 @@ def _lines(collected: Collected) -> Iterator[str]:
         yield f"{payment.txid} moves {sats(payment.outputs[0].sats)} to wallet {collected.to}, and {state}"
     if collected.reserve_sats:
         yield f"{sats(collected.reserve_sats)} stays, in whole coins, for forced closes"
+        if collected.reserve_sats > 2 * collected.least_reserve_sats:
+            smaller = f"assent pay wallet:{wallet} {collected.least_reserve_sats}sat --wallet {collected.to}"
+            yield f"  a smaller coin can take their place: run `{smaller}`, and collect again once it confirms"
     else:
         yield "no reserve stays; before a new channel, `assent channel accept` asks for one"
     if collected.in_channels_sats:

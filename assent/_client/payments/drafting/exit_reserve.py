@@ -22,7 +22,7 @@ from taproot import Coin, OutPoint
 from taproot.build import by_amount
 from taproot.coin_search import SumSearch
 
-__all__ = ["exit_reserve"]
+__all__ = ["exit_reserve", "least_reserve_sats"]
 
 
 def exit_reserve(
@@ -42,9 +42,7 @@ def exit_reserve(
     for channels, fundings in cases:
         if not channels:
             continue
-        rate_kvb, limits = terms.rate_kvb or exit_rate(None), [MAX_HTLCS] * channels
-        needed_sats = exits_cost_sats(limits, rate_kvb, sum(limits), terms.outgoing_htlcs)
-        coins = _usable(spendable, fundings)
+        needed_sats, coins = _cost_sats(terms, channels), _usable(spendable, fundings)
         kept = [*_usable(idle, fundings), *(coin for coin in coins if coin.outpoint in reserve)]
         others = by_amount(coin for coin in coins if coin.outpoint not in reserve)
         unneeded = [coin for coin in others if coin.outpoint not in needed]
@@ -52,6 +50,18 @@ def exit_reserve(
             others = unneeded
         reserve.update(coin.outpoint for coin in _least_cover(needed_sats, kept, others))
     return reserve
+
+
+def least_reserve_sats(wallet: SyncedWallet) -> int:
+    """Return the smallest coin that could be the whole reserve, or 0 if none is needed."""
+    terms = read_exit_terms(wallet.ledger)
+    mined, coming = _exits(wallet, terms)
+    return _cost_sats(terms, mined + len(coming)) if mined or coming else 0
+
+
+def _cost_sats(terms: ExitTerms, channels: int) -> int:
+    limits = [MAX_HTLCS] * channels
+    return exits_cost_sats(limits, terms.rate_kvb or exit_rate(None), sum(limits), terms.outgoing_htlcs)
 
 
 def _usable(utxos: Sequence[Utxo], fundings: set[bytes]) -> list[Coin]:
