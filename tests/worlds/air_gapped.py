@@ -72,7 +72,7 @@ class Keeper:
     def shown(self, ticket, others):
         self.tell(f"approved by {', '.join(others)}")
 
-    def ends_rejection(self, person):
+    def ends_rejection(self, person, until_ms):
         self.tell(f"end that of {person}?")
         return self.ends
 

@@ -122,10 +122,11 @@ class OwnerPrompts:
         rows = [f"  approved by: {', '.join(approved) or 'no online device'}"]
         return rows + [f"  {title}: {', '.join(names)}" for title, names in groups.items() if names]
 
-    def ends_rejection(self, person: str) -> bool:
+    def ends_rejection(self, person: str, until_ms: int) -> bool:
         """Return True if the owner confirms that the rejection which was just shown has run out."""
         return not self.rejects and confirmed_by_user(
-            f"Is that date past by your own calendar, so that these payees no longer need {person}? Type yes"
+            f"By your own calendar, is it now later than {end_date(until_ms)}? "
+            f"Type yes if so, and these payees no longer need {person}"
         )
 
     def confirms(self, ticket: Ticket) -> Answer:

@@ -31,7 +31,7 @@ def review_rejections(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
             f"{person.name} rejected a payment to a payee of this one on {end_date(said_at_ms)}. "
             f"Its payees need {person.name}'s approval until {end_date(until_ms)}, but this device has no clock."
         )
-        if run.now.wall_ms >= until_ms and owner.ends_rejection(person.name):
+        if run.now.wall_ms >= until_ms and owner.ends_rejection(person.name, until_ms):
             run.do(partial(_end, run, ticket, RejectionEnded(run.now.wall_ms, key, said_at_ms)))
 
 

@@ -26,8 +26,8 @@ class Owner(Protocol):
     def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
         """Show a payment and the names of the other devices that approved it."""
 
-    def ends_rejection(self, person: str) -> bool:
-        """Ask the owner whether the rejection that was just shown has had its 7 days, and is to end for its payees."""
+    def ends_rejection(self, person: str, until_ms: int) -> bool:
+        """Ask the owner whether `until_ms` has passed, so that a rejection is to end for its payees."""
 
     def confirms(self, ticket: Ticket) -> Answer:
         """Ask the owner to approve or reject the payment that was shown."""

@@ -1,13 +1,18 @@
 """A payment's bundle brings the approvers' rejections of its payees. Here only the signer's policy heeds them."""
 
+from functools import partial
+
 import pytest
+from click.testing import CliRunner
 from worlds.air_gapped import DAY_MS, SafeWorld, needing
 from worlds.refusing import OTHER, PEOPLE, READY, Office, draft
 from worlds.spends import RESCUE, STRANGER, sweep
 
+from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin.end_words import end_date
 from cluster.features.airgap.device.members import without_bundle
 from cluster.signer.node.owner_commands import Suspend
+from cluster.signer.node.requests.refused_payees import Said
 from taproot import WalletPath
 
 SIGNER = "node2"
@@ -99,6 +104,29 @@ def test_the_owner_sees_its_dates_and_can_end_it_for_the_payees_only_after_seven
     assert keeper.visit.node.signing.tickets.precedents.is_refused(first.subject)
     firm.refused(coins="e")
     assert not firm.signs(firm.approved(coins="f")), "her next rejection binds"
+
+
+@pytest.mark.parametrize(
+    ("typed", "rejects", "ends"), [("yes", False, True), ("", False, False), ("yes", True, False)]
+)
+def test_the_terminal_asks_about_the_last_day_and_only_a_yes_ends_it(typed, rejects, ends):
+    until_ms = 1_800_000_000_000
+    with CliRunner().isolation(input=f"{typed}\n") as (*_, screen):
+        assert OwnerPrompts(None, None, rejects=rejects).ends_rejection("ann", until_ms) is ends
+        assert (f"later than {end_date(until_ms)}?" in screen.getvalue().decode()) is not rejects
+
+
+def test_the_owner_can_end_one_that_release_15_stored():
+    firm = Vaulted()
+    keeper, run = firm.world.keepers[SIGNER], without_bundle(firm.world.premises(SIGNER))
+    subject, now_ms = firm.pay().subject, firm.world.now.wall_ms
+    said = Said(firm.world.key("ann"), False, now_ms, now_ms)
+    assert run.do(partial(run.node.signing.tickets.precedents.note_reply, subject, said))
+    firm.later(8 * DAY_MS)
+    again = firm.approved()
+    assert not firm.signs(again) and "end that of ann?" in keeper.screen
+    keeper.ends = True
+    assert firm.signs(again)
 
 
 def test_it_holds_up_neither_a_higher_fee_nor_a_rescue():
