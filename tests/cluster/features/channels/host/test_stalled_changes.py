@@ -1,9 +1,11 @@
 # tier: all
 """When a restored member stalls a change of channel members, `status` names a command, and that command works."""
 
-from worlds.channel_changes import Changing
+from worlds.channel_changes import Changing, dealt
+from worlds.channel_members import HOST
 from worlds.channel_returns import roll_back
 
+from assent._client.channels.health import health_of
 from assent._client.members.news import member_news
 from cluster.admin.member_views import members_shown
 from cluster.protocol.members.nodes import Exit
@@ -67,3 +69,19 @@ def test_closing_is_named_for_an_acknowledgement_that_may_never_come():
     assert not cluster.node_edits("node0").wallets
     cluster.close()
     assert cluster.finish().view.ending is Ending.MUTUAL
+
+
+def test_a_forced_close_is_named_for_a_hand_over_that_too_few_old_members_can_finish():
+    cluster = dealt()
+    disk = list(cluster.seats["node2"].disk)
+    cluster.show(cluster.withhold(), *cluster.node_names)
+    cluster.stop("node3")
+    roll_back(cluster, "node2", disk)
+    cluster.restart(HOST)
+    cluster.settle(20_000)
+    wallet = cluster.node("node0").keygen.wallets[cluster.wallet.wallet_id]
+    findings = health_of(wallet, cluster.node("node0").roster, cluster.status(), []).findings
+    [alarm] = [it for it in findings if it.code == "channel-handover"]
+    assert "`assent channel close ID --force`" in alarm.do
+    cluster.close(force=True)
+    assert cluster.finish().view.ending is Ending.OURS
