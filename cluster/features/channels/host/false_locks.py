@@ -39,6 +39,10 @@ class FalseLocks:
         """Return True if this client's invoices are neither signed nor paid."""
         return any(lock.client == client for lock in self._shelf.open.values())
 
+    def is_false(self, payment_hash: bytes) -> bool:
+        """Return True if this invoice's lock has proved false, whether or not its client is still stopped."""
+        return self._shelf.get(payment_hash) is not None
+
     def names(self, suspended: SuspendedClients) -> tuple[str, ...]:
         """Return the stopped clients that the owners have neither suspended nor removed."""
         roster = self._context.roster
@@ -56,7 +60,7 @@ class FalseLocks:
 
     def add(self, payment_hash: bytes, client: bytes) -> None:
         """Store that a client has made this false lock, and tell the owner of its first."""
-        if self._shelf.get(payment_hash) is not None:
+        if self.is_false(payment_hash):
             return
         is_first = client not in self
         self._shelf.put(FalseLock(client), payment_hash, is_open=is_first)

@@ -294,6 +294,7 @@ class Receiver:
             or issued.is_cancelled
             or issued.client in self._wallet.suspended  # its lock may not open, which closes the channel
             or issued.client in self._wallet.false_locks
+            or (stored and self._wallet.false_locks.is_false(part.htlc.payment_hash))
             or state.accepted_for(part.htlc.payment_hash)
         ):
             return None

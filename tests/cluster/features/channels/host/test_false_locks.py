@@ -42,8 +42,10 @@ def to_another_key(key, msat, entropy):
 
 def pay_falsely(world, make=to_another_key):
     new = replace(world.new_invoice(MSAT), lock=make(world.group.key, MSAT, fresh()))
-    world.peer.pay(world.ask_news(AddInvoices((new,))).invoices[0].invoice, world.blocks.tip + 147)
+    [invoice] = world.ask_news(AddInvoices((new,))).invoices
+    world.peer.pay(invoice.invoice, world.blocks.tip + 147)
     world.wait(lambda: is_stopped(world))
+    return invoice
 
 
 def is_stopped(world, seat="client"):
@@ -104,6 +106,23 @@ def test_earlier_invoices_fail_in_the_next_channel_until_two_owners_have_resumed
     world.run(ms=60_000)  # the false lock is tried again, since the log still has it
     assert world.hosted().parts.records.state.accepted and not alarms(world)
     assert all(isinstance(world.be_paid(invoice)[0], bytes) for invoice in earlier)
+
+
+def test_the_false_invoice_closes_no_second_channel_after_its_client_is_resumed():
+    world = Cluster(3, 4, books=2).accept()
+    invoice = pay_falsely(world)
+    world.close(force=True)
+    world.wait(lambda: world.blocks.mempool)
+    for _ in range(4):
+        world.mine(1_100)
+        world.run(ms=5_000)
+    assert not world.hosted().parts.records.state.accepted
+    world.peer.forget()
+    world.accept()
+    suspend(world, "node0", "node1")
+    resume(world, "node0", "node1")
+    assert not is_stopped(world)
+    assert world.be_paid(invoice) == [unstored.FAILED]
 
 
 @pytest.mark.parametrize("proof", ["its own", "none", "made up"])
