@@ -31,7 +31,7 @@ GONE_AFTER_MS = 2_500
 """A member counts as stopped if it sends nothing for this long and two round trips, although it was asked twice."""
 
 SLOW_FOR_MS = 86_400_000
-"""How long a member that has once answered later than that gets whole rounds, since it is slow and not stopped."""
+"""How long a signer gets whole rounds once it has answered after it was given up, and so was only slow."""
 
 _MAX_RATE_KVB = 2**32
 """Keeps the sums that follow from a reported rate within the bounds of a status."""
@@ -50,6 +50,7 @@ class Members:
         self._called_ms: dict[int, int] = {}
         self._asked_ms: dict[int, int] = {}
         """When each member was first asked for a reply since its last message."""
+        self._blamed_ms: dict[int, int] = {}
         self._slow_until_ms: dict[int, int] = {}
         self.signer_order = SignerOrder(group)
         self._reachable: tuple[Turn | None, list[int]] = None, []
@@ -225,17 +226,18 @@ class Members:
 
     # Signers.
 
-    def blame(self, members: Iterable[int]) -> None:
+    def blame(self, members: Collection[int]) -> None:
         """Note that these members spoiled a signature, or may have, so that others are asked next."""
         self.signer_order.blame(members)
+        self._blamed_ms |= dict.fromkeys(members, self._context.now_ms)
 
     def note_asked(self, member: int) -> None:
         """Note that a round waits for a member's reply."""
         self._asked_ms.setdefault(member, self._context.now_ms)
 
-    def note_answered(self, member: int, took_ms: int) -> None:
-        """Take the time of a reply, also of one whose round has ended."""
-        if took_ms >= GONE_AFTER_MS:
+    def note_answered(self, member: int, sent_ms: int) -> None:
+        """Note a reply to a message of this time, also if its round has ended."""
+        if self._blamed_ms.get(member, -1) >= sent_ms + GONE_AFTER_MS:
             self._slow_until_ms[member] = self._context.now_ms + SLOW_FOR_MS
 
     def can_replace(self, signers: Collection[int], waited_ms: int) -> bool:

@@ -121,7 +121,7 @@ class Outbox:
         if (sent := self._sent.pop((member, session_id), None)) is None:
             return False
         self._answered_ms[member] = sent.at_ms
-        self._members.note_answered(member, self._context.now_ms - sent.at_ms)
+        self._members.note_answered(member, sent.at_ms)
         self._windows[member].note_answered(sent.number, self._context.now_ms)
         may_end, counted = False, set[Inbox]()
         for asker, reply in zip(sent.askers, replies, strict=False):

@@ -126,6 +126,18 @@ def test_signers_that_are_only_slow_cost_one_connection_each_at_most(signing_ms)
     assert len(shop.hang_ups) <= len(signing_ms)
 
 
+def test_a_late_reply_that_cost_no_connection_does_not_prolong_the_wait_after_a_stop():
+    shop = SlowShop().accept()
+    shop.signing_ms = dict.fromkeys(shop.node_names, 3_000)
+    shop.sale_ms(shop.invoice(MSAT))
+    shop.signing_ms.clear()
+    shop.sale_ms(shop.invoice(MSAT))
+    assert not shop.hang_ups
+    invoice = shop.invoice(MSAT)
+    shop.stop(shop.node_names[shop.channel.next_signers.ids[0]])
+    assert shop.sale_ms(invoice) < 2 * GONE_AFTER_MS
+
+
 def test_a_restart_of_the_host_costs_no_exit_lock_and_no_further_connection():
     shop = Shop().accept()
     shop.sale_ms(shop.invoice(MSAT))
