@@ -8,7 +8,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.orders import Order, Reply
+from cluster.features.channels.protocol.orders import Order, Propose, Reply
 from cluster.features.channels.protocol.reports import MAX_SUSPENDED, Replies, Report
 from cluster.features.channels.protocol.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.signer.addresses import AddressHandler
@@ -48,8 +48,8 @@ from taproot import OutPoint
 REPORT_EVERY_MS = 6_000
 """The longest time between two reports. Usually the node's greeting takes one along after 5 s."""
 
-_ONLY_SIGNING = frozenset({AskNonces, Draft, SignCommitment})
-"""The orders that change nothing but nonces."""
+_QUIET = frozenset({AskNonces, Draft, SignCommitment, Propose})
+"""The orders that change only nonces or the pending entry, whose certificate or else the next greeting soon follows."""
 
 
 class ChannelHandler:
@@ -152,20 +152,21 @@ class ChannelHandler:
         return wallet_id not in self.members or self.members[wallet_id].needs(entry)
 
     def receive(self, message: Message, turn: Turn) -> bool:
-        """Carry out a coordinator's orders, and send one reply for each. Return False if none can change a report.
+        """Carry out a coordinator's orders, and send one reply for each. Return False if the next report can wait.
 
         Raise BadMessage if they cannot be counted.
         """
         assert isinstance(message.body, ChannelPayload)
         member, sender = self.members.get(message.header.wallet_id), message.header.sender
-        kinds = set[type]()
+        kinds, before = set[type](), member and member.membership.state
 
         def obey(order: Order) -> Reply:
             kinds.add(type(order))
             return refuse_stranger(order) if member is None else member.obey(sender, turn, order)
 
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
-        return not kinds <= _ONLY_SIGNING
+        # An entry can bring the certificate of the one before it.
+        return member is not None and (not kinds <= _QUIET or member.membership.state is not before)
 
     def greeted(self, coordinator: bytes, boot_id: bytes, now_ms: int) -> None:
         """Make the addresses, the reports and any news of a freeze due for a coordinator that has restarted."""

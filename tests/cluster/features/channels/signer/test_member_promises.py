@@ -9,6 +9,7 @@ from cluster.features.channels.protocol.orders import NONCES_GONE
 from cluster.features.channels.protocol.requests import OpenChannel
 from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.signer.exits import NOT_APPROVED
+from cluster.features.channels.signer.handler import REPORT_EVERY_MS
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.snapshots import unpacked
 from cluster.protocol.records.table import read
@@ -249,3 +250,58 @@ def test_members_report_a_funding_and_keep_a_published_exit():
     snapshot_and_restart(world, member)
     assert member.report().exiting == ()
     assert [held.tx.txid() for held in member.member.claiming.chain_work().held[channel.id]] == [tx.txid()]
+
+
+@pytest.fixture
+def confirmed(monkeypatch):
+    """A world whose nodes trust their clocks. In doubt, they run all timers after each message."""
+    world = World()
+    monkeypatch.setattr(type(world.members[0].node.judge), "clock_in_doubt", False)
+    return world
+
+
+@pytest.mark.parametrize("we_fund", [True, False])
+def test_the_report_that_an_entry_puts_off_would_have_stored_nothing(confirmed, we_fund):
+    world, entries = confirmed, []
+
+    def tick(member, order):
+        if isinstance(order, orders.Propose):
+            entries.append(order)
+            stored = len(member.seat.disk)
+            world.nodes.tick(member.name)
+            assert len(member.seat.disk) == stored
+
+    world.after_order = tick
+    world.open(we_fund=we_fund)
+    if not we_fund:
+        world.peer.add()
+    world.receive()
+    world.settle()
+    assert len(entries) > 3 * len(world.members)
+
+
+def test_a_member_looks_at_its_duties_after_a_certificate_and_else_within_seconds(confirmed, monkeypatch):
+    world, heights = confirmed, []
+    world.open()
+    node, first = world.members[0], world.state.height
+    membership, report = node.member.membership, node.member.report
+
+    def noting(turn):
+        heights.append((membership.state.height - first, membership.newest.height - first))
+        return report(turn)
+
+    def rename_untold():
+        world.commit(Rename(world.proposal.channel, world.named()), told=())
+
+    world.nodes.tick(node.name, REPORT_EVERY_MS)  # no timer is due after this
+    monkeypatch.setattr(node.member, "report", noting)
+    rename_untold()
+    assert heights == []
+    rename_untold()
+    assert heights == [(1, 2)]
+    world.tell(world.everyone)
+    rename_untold()
+    assert heights == [(1, 2), (2, 2)]
+    world.nodes.advance(REPORT_EVERY_MS)
+    node.ask(orders.Propose(world.entries[-1]))
+    assert heights[-1] == (2, 3), "a host that only repeats its entry holds up no duty"
