@@ -114,7 +114,10 @@ def warn_of_stale_channels(call: Call, synced: SyncedWallet) -> None:
     if not is_channel_wallet(charter):
         return
     if party is None or party.is_viewer:
-        text = "this device knows only the wallet's coins; for what is in its channels, run this on an owner's client"
+        text = (
+            "this device knows only the wallet's coins; for what is in its channels, "
+            "run this on a client that can pay, such as the first device"
+        )
     else:
         capacity = read_capacity(synced.ledger, charter.name)
         if capacity is not None and synced.ledger.now_ms() - capacity.as_of_ms < _CURRENT_MS:
