@@ -1,6 +1,6 @@
 """One side of `release:channels,batches`: runs a 3-of-4 with a channel to lnd, and one measurement per line.
 
-The lines are `out COUNT` and `in COUNT`. It imports only what release 0.15 has too.
+The lines are `out COUNT` and `in COUNT`. It imports only what commit a375d659b has too.
 """
 
 import json

@@ -173,6 +173,14 @@ def test_a_refused_tip_returns_the_form_with_what_was_typed(wall, reader, sats):
     assert b'role="alert"' in form.body and b'value="kept"' in form.body
 
 
+def test_the_tip_form_follows_the_room(wall, reader):
+    wall.room = 36_000_000
+    assert attribute(reader.get(TIPS), "max") == "20000"
+    assert b"from 21 to 20,000 sat" in reader.get(f"{TIPS}?sats=5").body
+    wall.room = 0
+    assert reader.get(TIPS).status == 503
+
+
 def test_what_visitors_and_owners_write_stays_text():
     settings = SETTINGS.replace("""'Thé "tips"'""", "'" + MARKUP.replace("'", "''") + "'")
     with paywall(settings) as wall:

@@ -17,7 +17,7 @@ from assent._client.settings.public_config import OwnAddress, PublicConfig
 from assent.http.public.checkout import Checkout
 from assent.http.public.pages import POLL_HEADER, Pages, TipForm, is_browser, unpaid_reply
 from assent.http.public.passes import macaroon, read_macaroon, url_safe
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, StateError, UsageError
 from cluster.features.channels.protocol.receivable import Shortfall
 from cluster.features.channels.protocol.unstored import MAX_COMMENT_CHARS
 from taproot import bolt11
@@ -85,6 +85,8 @@ class Address:
         if await self._is_paid(request):
             return self._pages.thanks(self._text)
         if "sats" not in request.query_params:
+            if self._checkout.room_msat() == 0:  # or the visitor would write a comment in vain
+                raise StateError("no payment can be received now; try again later", code="service-busy")
             return await self._form(request)
         try:
             invoice = await self._invoice(request, "sats", "sat")
@@ -130,8 +132,9 @@ class Address:
         typed = ",".join(request.query_params.getlist(field))
         msat = unit_msat * int(typed) if re.fullmatch("[0-9]{1,15}", typed) else 0
         if not least_msat <= msat <= most_msat:
+            largest = 1000 * self._most_sats() // unit_msat
             raise UsageError(
-                f"give one amount from {least_msat // unit_msat:,} to {most_msat // unit_msat:,} {unit}",
+                f"give one amount from {least_msat // unit_msat:,} to {largest:,} {unit}",
                 code="invalid-amount",
             )
         if self._checkout.room_msat() and msat > 1000 * self._most_sats():
