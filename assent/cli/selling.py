@@ -58,7 +58,7 @@ class TerminalSeller:
         self._call = replace(call, datadir=datadir.root, network=datadir.network)
         self._datadir, self._chain = datadir, chain
         self._charter: Charter = channel_charter(plan)
-        self._paired_s = time.time()
+        self._unlocked_s = time.time()
         call.output.interruption_advice = "run this command again to resume; all that is made stays valid"
 
     def _questions(self, address: str = "") -> MemberQuestions:
@@ -98,11 +98,12 @@ class TerminalSeller:
 
     def confirm_owner(self) -> None:
         """Prompt for the passphrase once the pairing is ten minutes old."""
-        if self._call.passphrase.asks and abs(time.time() - self._paired_s) > _SITTING_S:
+        if self._call.passphrase.asks and abs(time.time() - self._unlocked_s) > _SITTING_S:
             self._call.output.talk(
                 "This screen has waited for a while, so the web server needs your passphrase."
             )
             replace(self._call, passphrase=PassphraseSource()).unlock(self._datadir).wipe()
+            self._unlocked_s = time.time()
 
     def knows_receiver(self, voter: Voter, change_id: str) -> bool:
         """Ask for two words of the web server's fingerprint, which is never shown here, until they fit."""

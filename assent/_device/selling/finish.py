@@ -241,6 +241,8 @@ def _answer(voter: Voter, vacancy: Vacancy, seller: Seller, patience_s: float) -
             return True
         for change in (change for change in changes if not change.answer):
             is_known = seller.knows_receiver(voter, change.id)
+            if is_known:
+                seller.confirm_owner()  # the others may decide while this prompt waits
             if any(still.id == change.id for still in _changes(voter, vacancy)):
                 voter.answer(bytes.fromhex(change.id), yes=is_known)
                 return is_known

@@ -12,6 +12,7 @@ from worlds.mainnet_channels import MainnetNodes
 from worlds.pairings import computer, meet, seat, table
 
 from assent._device.joining.start import WalletOptions
+from assent._device.selling import finish
 from assent._device.selling.finish import _attended_signer, approve_channel_wallet
 from assent._device.selling.plan import channel_charter, fills_only, receiver_name
 from assent.cli import selling
@@ -60,6 +61,14 @@ def test_a_screen_that_was_left_alone_adds_no_web_server_without_the_passphrase(
     monkeypatch.setattr("time.time", lambda: 1_601)
     with pytest.raises(WrongPassphrase):
         _attended_signer(device, seller)
+
+
+def test_a_change_that_the_others_decide_during_the_passphrase_is_not_answered(monkeypatch):
+    changes = [SimpleNamespace(id="00", answer="")]
+    monkeypatch.setattr(finish, "_changes", lambda voter, vacancy: list(changes))
+    monkeypatch.setattr(finish, "_has_joined", lambda voter, vacancy: not changes)
+    seller = SimpleNamespace(knows_receiver=lambda voter, change_id: True, confirm_owner=changes.clear)
+    assert finish._answer(None, None, seller, 1)
 
 
 def test_all_devices_derive_one_channel_wallet_that_shares_no_key_with_the_savings():
