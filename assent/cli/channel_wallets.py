@@ -31,6 +31,7 @@ __all__ = [
     "only_payer",
     "other_balances",
     "point_to_channel_books",
+    "update_through_service",
     "wallet_with_payment",
     "wallets_with_payments",
     "warn_of_stale_channels",
@@ -100,6 +101,13 @@ def fetch_public_receipts(call: Call, synced: SyncedWallet) -> None:
             refresh_invoices(client, synced)
         except ClusterError as error:
             call.output.talk(f"receipts of public routes may be missing: {error}", Level.WARNING)
+
+
+def update_through_service(synced: SyncedWallet) -> None:
+    """Have a running wallet service book other members' receipts now, since an idle one seldom asks the host."""
+    charter, party = synced.known.wallet.charter, synced.ledger.party
+    if party is not None and not (party.is_viewer or party.receiver) and is_channel_wallet(charter):
+        current_capacity(synced.ledger, charter.name)
 
 
 def point_to_channel_books(call: Call, synced: SyncedWallet) -> None:

@@ -16,6 +16,7 @@ from worlds.kept_books import KeptBooks
 from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, pay, sell, sign
 
+from assent._client.channels import showing
 from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import news_line
 from assent._client.payment_state.channel_history import lightning_history, moved_amounts
@@ -68,6 +69,20 @@ def add_to_pages(cluster, *movements):
 def invented(number, **changes):
     preimage = number.to_bytes(32)
     return replace(ListedMovement(sha256(preimage).digest(), 1, 5_000, 5_000, preimage=preimage), **changes)
+
+
+@pytest.mark.parametrize("lists_first", [False, True])
+def test_an_export_has_the_receipts_that_an_idle_service_has_not_asked_for(purse, monkeypatch, lists_first):
+    def control_call(socket, request, timeout_s):
+        return {"answer": showing.answer_listing(purse.datadir, purse.keys, request["wallet"]).hex()}
+
+    exported(purse)
+    monkeypatch.setattr(showing, "has_service", lambda wallet: True)
+    if not lists_first:
+        monkeypatch.setattr(showing, "control_call", control_call)
+        monkeypatch.setattr("assent._client.channels.current_capacity.process_at", lambda socket: True)
+    sold = sell_on_web(purse.cluster)
+    assert received(purse, asks_host=lists_first) == sold
 
 
 @pytest.mark.parametrize("reader", ["command", "service"])

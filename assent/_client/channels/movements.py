@@ -79,15 +79,15 @@ class MovementWatch:
         """Return True if the host's list is booked up to a status."""
         return self._place(self._line.host.identity).height == status.state.height
 
-    def catch_up(self, status: Status, timeout_s: float) -> bool:
-        """Book the lists, until they end or nothing new has come for `timeout_s`. Return what `step` does."""
+    def catch_up(self, status: Status, timeout_s: float, *, extends: bool = True) -> bool:
+        """Book the lists until they end, or for `timeout_s`, which news `extends`. Return what `step` does."""
         end_s, is_ahead, questions = time.monotonic() + timeout_s, False, self._questions
         self.ask(status)
         while questions and (left_s := end_s - time.monotonic()) > 0:
             self._line.connection.wait(lambda: any(it.call.replies for it in questions.values()), left_s)
             before = self._booked
             is_ahead |= self.step()
-            if self._booked != before:
+            if extends and self._booked != before:
                 end_s = time.monotonic() + timeout_s
         while questions:
             questions.popitem()[1].call.end()

@@ -53,11 +53,21 @@ def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = A
             listed = link.listing(status)
             store_accounts(wallet.ledger, status, asked_ms)
             store_capacity(wallet.ledger, totals_of(status, listed.must_stay_on))
-            if not has_service(wallet):
-                with suppress(ClusterError):
-                    _catch_up(client, wallet, NewsLine(connection, known.wallet), status, answer_s)
+            with suppress(ClusterError):
+                line = NewsLine(connection, known.wallet)
+                if has_service(wallet):
+                    _book_others(wallet, line, status)
+                else:
+                    _catch_up(client, wallet, line, status, answer_s)
         listed = replace(listed, channels=tuple(_with_funding(wallet, info) for info in listed.channels))
     return with_renewals(listed, status, BookCopies(client.party.datadir, known.wallet.wallet_id).directory)
+
+
+def _book_others(wallet: SyncedWallet, line: NewsLine, status: Status) -> None:
+    """Book what other members have moved until a status. The service would learn of it only with its own next one."""
+    movements = MovementWatch(wallet.ledger, line)
+    if not movements.has_read(status) and movements.catch_up(status, _SERVICE_ANSWER_S, extends=False):
+        refresh_capacity(wallet, line)
 
 
 def _catch_up(

@@ -12,7 +12,12 @@ import click
 from assent._client.books.export import check_target, csv_lines, period_of, write_csv
 from assent._client.books.unpaid_reports import confirmed_export
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import fetch_public_receipts, point_to_channel_books, warn_of_stale_channels
+from assent.cli.channel_wallets import (
+    fetch_public_receipts,
+    point_to_channel_books,
+    update_through_service,
+    warn_of_stale_channels,
+)
 from assent.cli.money.options import is_approver, wallet_option, watching
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError
@@ -63,6 +68,7 @@ def export(
         if synced.trouble:
             call.output.talk(f"warning: new blocks may be missing: {synced.trouble}", Level.WARNING)
         fetch_public_receipts(call, synced)
+        update_through_service(synced)
         if not wallet:
             point_to_channel_books(call, synced)
         warn_of_stale_channels(call, synced)
