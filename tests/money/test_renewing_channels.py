@@ -269,6 +269,19 @@ def test_the_peer_funds_the_successor_of_its_channel_and_older_invoices_are_wait
     assert "only through other channels" in theirs.said
 
 
+def test_an_invoice_for_which_the_old_channel_has_no_room_is_not_waited_for(theirs):
+    cluster = theirs.cluster
+    [old] = theirs.channel("list")["channels"]
+    room_sats = old["receivable_msat"] // 1000
+    theirs("invoice", "create", f"{room_sats}sat")
+    cluster.be_paid(cluster.invoice(50_000_000), 50_000_000)
+    theirs.renew(fails=WAITS)
+    theirs.peer_opens(old["sats"])
+    successor = theirs.confirm()
+    assert theirs.renew()["new"]["id"] == successor
+    assert "give a payer who finds no route a new invoice" in theirs.said
+
+
 def test_the_invoices_of_another_client_are_waited_for_until_they_expire(theirs, monkeypatch):
     cluster, add = theirs.cluster, Invoices.add
 

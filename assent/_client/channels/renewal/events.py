@@ -7,7 +7,7 @@ from typing import ClassVar
 from assent.events import Event, Level
 from policy.profile.wording import sats
 
-__all__ = ["ForwardingMoved", "InvoicesRerouted", "RenewalPlanned", "RenewalWaits"]
+__all__ = ["ForwardingMoved", "InvoicesRerouted", "OverlapUncovered", "RenewalPlanned", "RenewalWaits"]
 
 
 class RenewalPlanned(Event, frozen=True, kw_only=True):
@@ -78,8 +78,24 @@ class ForwardingMoved(Event, frozen=True):
         )
 
 
+class OverlapUncovered(Event, frozen=True):
+    """The reserve does not cover being paid in both a channel and its successor."""
+
+    level: ClassVar[Level] = Level.WARNING
+    missing_sats: int
+    wallet: str
+
+    def describe(self) -> str:
+        """Return the shortfall, and when it matters."""
+        return (
+            f"warning: the reserve lacks {sats(self.missing_sats)} for both channels, so they may receive less until "
+            "the old one has closed; to avoid that, or if the members decline the successor, send that amount to "
+            f"`assent receive --wallet {self.wallet}`"
+        )
+
+
 class InvoicesRerouted(Event, frozen=True):
-    """Open invoices name the channel that closes, and other channels that can receive their amounts."""
+    """Open invoices name the channel that closes, but others can receive their amounts, or it has no room for them."""
 
     level: ClassVar[Level] = Level.WARNING
     invoices: str

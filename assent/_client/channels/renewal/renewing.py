@@ -22,10 +22,10 @@ from assent._client.channels.listing import find_channel
 from assent._client.channels.offers import offers_of
 from assent._client.channels.opening import open_channel
 from assent._client.channels.peers import Peer
-from assent._client.channels.preparing import ReserveShort
 from assent._client.channels.renewal.events import (
     ForwardingMoved,
     InvoicesRerouted,
+    OverlapUncovered,
     RenewalPlanned,
     RenewalWaits,
 )
@@ -300,7 +300,7 @@ class _Renewer:
             needs_book(link, status, self._client.keys.identity().public, self._book(), taker)
             self._show(plan.sats, None, we_fund=False)
             if status.acceptance.missing_sats:
-                self._wallet.progress(ReserveShort(status.acceptance.missing_sats, self._listing.wallet))
+                self._wallet.progress(OverlapUncovered(status.acceptance.missing_sats, self._listing.wallet))
             self._command.ask_to_confirm()
             self._plans.store(plan)
             started = time.monotonic()
