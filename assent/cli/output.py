@@ -17,7 +17,7 @@ from assent.cli.terminal import coloured, with_btc
 from assent.events import Event, Level
 from cluster.errors import ClusterError, Waiting, one_line
 
-__all__ = ["Facts", "Output", "foreign", "report_bug", "report_error", "words_table"]
+__all__ = ["Facts", "Output", "foreign", "foreign_note", "report_bug", "report_error", "words_table"]
 
 Facts = Mapping[str, object] | Struct
 """A command's result for `--json`. Field names are stable, amounts are integers in sat, and bytes are hex."""
@@ -105,6 +105,11 @@ def report_bug(output: Output, error: BaseException, *, debug: bool) -> int:
 def foreign(text: str) -> str:
     """Quote text that somebody else wrote, escape its control characters, and mark it as unverified."""
     return f"“{one_line(text)}” (unverified)"
+
+
+def foreign_note(text: str) -> str:
+    """Do the same beside a payment, which must not look unverified itself."""
+    return f"“{one_line(text)}” (unverified text)"
 
 
 def words_table(words: Sequence[str]) -> str:

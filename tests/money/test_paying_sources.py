@@ -388,8 +388,8 @@ def test_only_the_payees_words_are_marked_as_unverified(purse, shop):
     offer = shop.offer(words="tea")
     purse("pay", offer, AMOUNT, "--key", "first")
     purse("pay", offer, AMOUNT, "--key", "second", "--note", "mine")
-    for words in (("payments", "first"), ("history", *CHANNELS)):
-        assert "“tea” (unverified)" in purse.printed(*words)
+    assert "“tea” (unverified)" in purse.printed("payments", "first")
+    assert "“tea” (unverified text)" in purse.printed("history", *CHANNELS)
     assert "“mine”" in purse.out and purse.out.count("unverified") == 1
     assert "unverified" not in str(books(purse))
 

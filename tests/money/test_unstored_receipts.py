@@ -104,7 +104,7 @@ def test_only_a_note_with_a_payers_comment_is_shown_as_unverified(purse):
     serve(purse)
     for command in (("history", *CHANNELS), ("invoice", "list"), ("invoice", "status", tip)):
         printed = purse.printed(*command)
-        assert "“address:tips refund this” (unverified)" in printed and printed.count("unverified") == 1
+        assert "“address:tips refund this” (unverified text)" in printed and printed.count("unverified") == 1
 
 
 def test_the_intake_refuses_a_long_queue_and_a_theft(purse, monkeypatch):

@@ -10,7 +10,7 @@ from assent._client.lightning.decoding import OfferInfo
 from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.payments.wording import msats
 from assent.cli.money.table import table
-from assent.cli.output import Output, foreign
+from assent.cli.output import Output, foreign, foreign_note
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from policy.profile.wording import sats
@@ -90,7 +90,7 @@ def own_invoices_text(output: Output, invoices: Sequence[OwnInvoice]) -> str:
 
 def _note(invoice: OwnInvoice) -> str:
     has_comment = invoice.route not in (None, invoice.note)  # a stranger wrote what follows the route
-    return foreign(invoice.note) if has_comment else _quoted(invoice.note)
+    return foreign_note(invoice.note) if has_comment else _quoted(invoice.note)
 
 
 def _quoted(own_text: str | None) -> str:

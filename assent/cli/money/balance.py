@@ -25,7 +25,7 @@ from assent.cli.channel_wallets import (
 )
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
-from assent.cli.output import Output, foreign
+from assent.cli.output import Output, foreign_note
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
 from cluster.protocol.requests.wallet_results import Balance, ChannelFunds, Freshness, HistoryEntry, Utxo
@@ -245,7 +245,7 @@ def _lightning_text(output: Output, result: History) -> str:
             output.amounts(_joined(fee, excess)),
             f"by {one_line(entry.member)}" if entry.member else "",
             "" if entry.preimage or entry.member is not None else "(no receipt)",
-            foreign(entry.note) if entry.is_note_unverified else _quoted(entry.note),
+            foreign_note(entry.note) if entry.is_note_unverified else _quoted(entry.note),
         )
         return entry.time, entry.msat + entry.overpaid_msat, entry.payment or entry.payment_hash, notes
 
