@@ -48,6 +48,7 @@ def test_a_repeat_never_moves_twice(saver, monkeypatch):
     saver.cluster.accept()
     saver.skip(0)
     assert accept(saver, *FROM)["missing_sats"] == RESERVE_SATS and len(moves(saver)) == 1
+    assert accept(saver, "--again", fails=2)["error"]["code"] == "missing-option"
     accept(saver, *FROM, "--again", fails=5)
     assert len(moves(saver)) == 2
 

@@ -1,6 +1,8 @@
 # tier: all
 """`assent channel collect` against a real host and members, under the built-in policy."""
 
+import os
+
 import pytest
 from money.test_channels_shown import SECRET
 from money.test_renewing_channels import WAITS, Renewer
@@ -141,6 +143,17 @@ def test_at_a_terminal_a_channel_closes_only_if_that_is_chosen(seller, monkeypat
     monkeypatch.setattr("click.termui.visible_prompt_func", lambda prompt: "close")
     seller.printed(*words, fails=WAITS)
     assert seller.phases() == ["closing"]
+
+
+def test_it_asks_as_a_terminals_only_program_and_says_how_to_resume(seller, monkeypatch):
+    def interrupt(*_, **__):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("assent.cli.channel.collecting.has_person", lambda call: True)
+    monkeypatch.setattr("os.getsid", lambda pid: os.getpid())
+    monkeypatch.setattr("click.prompt", interrupt)
+    seller.printed("channel", "collect", "--fee", "2sat/vB", *PASS, fails=130)
+    assert "renew: take it out" in seller.said and "repeat this command to resume" in seller.said
 
 
 def test_it_names_the_coin_that_frees_a_large_reserve(seller):

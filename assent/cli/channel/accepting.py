@@ -136,6 +136,10 @@ def accept(
     asks = not off and not call.output.as_json and has_person(call) and is_started_by_hand()
     with unlockable(call, known, "accept channels", confirms=True, needs_passphrase=True) as command:
         savings = savings_of(command.wallet, source, (lambda: True) if asks else None)
+        if again and savings is None:
+            raise UsageError(
+                "--again moves a further reserve; name its source with --from", code="missing-option"
+            )
         assert command.wallet.ledger.party is not None  # only a client gets here
         require_coordinator(command.wallet.ledger.party)
         if asks and invitation.peer is None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from functools import partial
 
@@ -17,6 +18,7 @@ from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import approving_here, is_started_by_hand, paying, unpaid_on_usage_error
 from assent.cli.one_passphrase import OnePassphrase
 from assent.cli.output import Output
+from assent.cli.owner import has_person
 from cluster.errors import UsageError
 from cluster.protocol.requests.channel_results import Channel, short_id
 from policy.profile.wording import sats
@@ -80,9 +82,12 @@ def collect(
         wait_s, rate = duration_s(wait, "--wait", zero=True), fee_of(fee, within)
         if "" in (to, *renew, *close):  # usually a script's unset variable
             raise UsageError("--to, --renew and --close must not be empty", code="missing-option")
-    is_asked = not yes and not call.output.as_json and is_started_by_hand()
+    is_asked = not yes and not call.output.as_json and (is_started_by_hand() or _has_own_terminal(call))
     if is_asked:
         call = OnePassphrase.of(call)
+    call.output.interruption_advice = (
+        "nothing was undone; repeat this command to resume, with the --renew or --close that you chose"
+    )
     known = known_channel_wallet(call, wallet)
     choose = partial(_choose, call, known.wallet.charter.name) if is_asked else None
     with (
@@ -95,6 +100,11 @@ def collect(
     _print(call.output, collected, known.wallet.charter.name)
     if renew:
         call.output.talk(backup_advice(known.wallet.charter.name, is_open=True))
+
+
+def _has_own_terminal(call: Call) -> bool:
+    """Return True if somebody types the passphrase at a terminal made for this command, as by `ssh -t`."""
+    return has_person(call) and os.getsid(0) == os.getpid()
 
 
 def _choose(call: Call, wallet: str, channel: Channel, others_sats: int) -> Way | None:

@@ -68,9 +68,10 @@ def _node_lines(listing: ChannelList) -> Iterator[str]:
     yield f"  node: {listing.node_id}" + (f"@{offers.address or listing.listens}" if listing.listens else "")
     if offers.listen_failure:
         yield f"    {offers.listen_failure}"
-    elif offers.is_off or not listing.listens:
-        state = "declines all offers" if offers.is_off else "accepts no connections"
-        yield f"    {state}; to let a peer open a channel, run `assent channel accept`"
+    elif offers.is_off:
+        yield "    declines all offers; to let a peer open a channel, run `assent channel accept`"
+    elif not listing.listens:
+        yield "    does not listen, so a peer can open a channel only when called, as by `assent channel accept --call`"
 
 
 def _declined_lines(listing: ChannelList) -> Iterator[str]:
