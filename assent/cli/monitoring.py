@@ -107,7 +107,9 @@ def health_command(call: Call, *, roles: tuple[Role, ...]) -> None:
     result = health(parties, needs_service=Role.SERVICE in roles, with_names=True)
     rows = [f"{reason.role or 'device'}: {reason.text} ({reason.code})" for reason in result.reasons]
     rows = [call.output.styled(row, Level.WARNING) for row in rows] or ["healthy"]
-    rows += (call.output.styled(line, Level.WARNING) for line in result.other_releases)
+    rows += (
+        call.output.styled(line, Level.WARNING) for line in (*result.stopped_sales, *result.other_releases)
+    )
     if result.client_store is not None:
         rows.append(result.client_store.describe())
     call.output.give(result, "\n".join(rows))

@@ -219,6 +219,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "reasons": "What is wrong.",
         "client_store": "Present if the client has a state store.",
         "other_releases": "Never present over HTTP. `assent health` names each machine of another release.",
+        "stopped_sales": "Never present over HTTP. `assent health` on an owner's client says why nobody can pay.",
     },
     "StoreHealth": {
         "": "The role of this copy of the client.",

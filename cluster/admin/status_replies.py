@@ -129,7 +129,7 @@ _NEXT_STEPS = {
     "spent-unheard": "look in `assent history`, and if nobody meant that, run `assent freeze --everywhere` now",
 }
 _CHAIN_STEP = (
-    "run `assent chain test`, and repair the backend or choose another with `assent chain use URL --node`"
+    "run `assent chain test --node`, and repair the backend or replace it with `assent chain use URL --node`"
 )
 
 

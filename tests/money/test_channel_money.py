@@ -453,7 +453,7 @@ def test_a_new_invoice_says_that_the_peer_is_away(purse, cluster):
     cluster.is_peer_up = False
     cluster.cut()
     assert codes(purse("invoice", "create", "1btc")) == ["too-little-capacity", "peer-away"]
-    assert "assent channel address" in purse.said
+    assert "assent channel address" in purse.said and "channel renew" not in purse.said
     cluster.is_peer_up = True
     cluster.wait(lambda: cluster.shown().facts.is_resumed)
     assert codes(purse("invoice", "create", "5sat")) == []

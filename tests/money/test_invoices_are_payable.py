@@ -22,7 +22,7 @@ BOOKS, ROUNDS = 4, 8
 
 NAMED_BY = {
     "member_stops": "start or unlock",
-    "backends_fail": "assent chain test",
+    "backends_fail": "assent chain test --node",
     "peer_leaves": "peer",
     "peer_forces": "channel",
     "peer_forces_unsettled": "channel",

@@ -1,8 +1,10 @@
 """What is announced as receivable is what the host accepts, and whatever stops a sale is named."""
 
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.forwarding import send_terms
 from worlds.seller import LARGE_MSAT, RESERVE_SATS, SMALL_MSAT, STOPPED, Seller
@@ -10,7 +12,9 @@ from worlds.unstored import FAILED, ROUTE
 
 from assent._client.channels.health import health_of, receiver_health
 from assent._client.channels.totals import totals_of
+from assent._device.monitoring import checks
 from assent._device.monitoring.checks import ReasonCode, _service_faults
+from assent._device.monitoring.readings import Reading, Role
 from assent.events import ignore
 from assent.service.events import ChannelsChecked
 from assent.service.status import StatusBoard
@@ -243,14 +247,51 @@ def test_the_advice_is_to_accept_a_channel_and_then_to_renew_it(monkeypatch):
     shop = Seller()
     assert "`assent channel accept`" in on_web(shop).findings[0].do
     shop.add_channel()
-    assert is_paid(shop.buy(shop.offer(100_000_000))) and not on_web(shop).findings
-    assert is_paid(shop.buy(shop.offer(100_000_000)))
+    assert is_paid(shop.buy(shop.offer(200_000_000))) and not on_web(shop).findings
+    assert is_paid(shop.buy(shop.offer(200_000_000)))
     shop.run(ms=2_000)
     shop.restart(HOST)
     shop.wait(lambda: shop.status().receivable.most_msat)
     [week] = on_web(shop).findings
     assert (week.code, week.severity) == ("channel-sales-low", "warning")
-    assert "a week" in week.text and "`assent channel renew ID`" in week.do
+    assert "a week" in week.text and "too small" not in week.text
+    short_id = shop.channel_id.hex()[:12]
+    assert f"`assent channel renew {short_id}`" in week.do and f"collect --renew {short_id}`" in week.do
+
+
+def test_an_empty_channel_that_is_too_small_gets_a_size():
+    shop = Seller()
+    shop.add_channel(200_000)
+    status = shop.status()
+    busy = replace(status, receivable=replace(status.receivable, week_msat=385_600_000))
+    for shown, msat, size in ((busy, 1_000, "800_000"), (status, 300_000_000, "12_000_000")):
+        [finding] = receiver_health(shop.wallet, shown, [Sale(ROUTE, msat, msat)]).findings
+        assert "too small" in finding.text and finding.do.startswith("on an owner's client")
+        assert f"`assent channel renew {shop.channel_id.hex()[:12]} {size}sat`" in finding.do
+
+
+def test_an_absent_peer_gets_its_advice_once_and_an_owners_health_names_it(monkeypatch):
+    shop = Seller()
+    shop.add_channel()
+    shop.hosted().parts.channels[shop.channel_id].amend(address="127.0.0.1:9735")
+    shop.is_peer_up = False
+    shop.cut()
+    shop.wait(lambda: "cannot reach" in shop.status().receivable.why)
+    board = StatusBoard(ignore)
+    board.report(ChannelsChecked(health_of(shop.wallet, shop.roster, shop.status(), None, PRICE), False))
+    datadir, status = SimpleNamespace(network="regtest"), board.status((), has_coordinator=True)
+    monkeypatch.setattr(
+        checks, "read_parties", lambda *_, **__: [Reading(datadir, Role.SERVICE, "", status=status)]
+    )
+    health = checks.health([], with_names=True)
+    [line] = health.stopped_sales
+    assert health.ok and "nobody can pay" in line and line.count("assent channel address") == 1
+    assert checks.health([]) == checks.Health(True, ())
+
+
+def test_only_a_node_is_told_to_test_the_nodes_backend():
+    texts = (checks.reason_text(ReasonCode.BACKEND_UNREACHABLE, role) for role in (Role.NODE, Role.SERVICE))
+    assert ["--node" in text for text in texts] == [True, False]
 
 
 @pytest.mark.parametrize(("msat", "is_low"), [(700_000_000, False), (800_000_000, True)])

@@ -17,7 +17,13 @@ from assent._client.channels.sales import configured_sales
 from assent._client.payments.drafting.coins import classify
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, stored_wallet
-from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.admin.channel_replies import (
+    ChannelDeadline,
+    ChannelFinding,
+    ChannelHealth,
+    LateDuty,
+    MemberHeard,
+)
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
 from cluster.features.channels.admin.figures import (
@@ -142,12 +148,16 @@ def health_of(
 def receiver_health(wallet: Wallet, status: Status | None, sales: Sequence[Sale]) -> ChannelHealth:
     """Return what a receiver can find, which is whether its `sales` can be paid. `status` is None without a host."""
     receivable = status.receivable if status is not None and status.receivable else _HOST_AWAY
-    if "`assent channel " in receivable.do:
-        receivable = replace(receivable, do=f"on an owner's client, {receivable.do}")
-    return with_sales(
-        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None),
-        receivable,
-        sales,
+    health = with_sales(
+        ChannelHealth(wallet.charter.name, 0, 0, 0, has_host=status is not None), receivable, sales
+    )
+    return replace(health, findings=_for_receiver(health.findings), recent=_for_receiver(health.recent))
+
+
+def _for_receiver(findings: Sequence[ChannelFinding]) -> tuple[ChannelFinding, ...]:
+    return tuple(
+        replace(it, do=f"on an owner's client, {it.do}") if "`assent channel " in it.do else it
+        for it in findings
     )
 
 

@@ -31,6 +31,14 @@ _ONLY_IF_SHORT = {
 }
 """The warnings that do not concern an invoice which the channels can take."""
 
+_NO_LIMITS = {
+    ChannelWarningCode.BOOK_LOW,
+    ChannelWarningCode.REORGANISED,
+    ChannelWarningCode.NO_HINT,
+    ChannelWarningCode.DISABLED,
+}
+"""The warnings that never explain why the channels can take too little."""
+
 
 def has_recent_warnings(wallet: SyncedWallet) -> bool:
     """Return True if this process has lately asked the host what keeps the channels from receiving."""
@@ -55,7 +63,8 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
     warnings = tuple(each for each in totals.warnings if each.code is not ChannelWarningCode.FROZEN)
     lacking = shortfall(amount_msat, totals.receivable_msat, totals.ranges_msat)
     if lacking in (Shortfall.NOTHING, Shortfall.TOO_LARGE):
-        return too_little_capacity(totals.receivable_msat), *warnings
+        is_explained = any(each.code not in _NO_LIMITS for each in warnings)
+        return too_little_capacity(totals.receivable_msat, is_explained=is_explained), *warnings
     warnings = tuple(each for each in warnings if each.code not in _ONLY_IF_SHORT)
     if lacking is Shortfall.TOO_SMALL:
         return below_minimum(min(least for least, _ in totals.ranges_msat if least > amount_msat)), *warnings

@@ -22,12 +22,16 @@ def too_few_coins(receivable_msat: int, missing_sats: int) -> ChannelWarning:
     )
 
 
-def too_little_capacity(receivable_msat: int) -> ChannelWarning:
-    """Return the warning for an invoice of a larger amount."""
+def too_little_capacity(receivable_msat: int, *, is_explained: bool) -> ChannelWarning:
+    """Return the warning for an invoice of a larger amount. If it `is_explained`, another warning has the advice."""
+    advice = (
+        "; replace a full channel with `assent channel renew`, or do that and take the earnings with "
+        "`assent channel collect`; if no peer has funded one, run `assent channel accept`"
+    )
     return ChannelWarning(
         ChannelWarningCode.TOO_LITTLE_CAPACITY,
-        f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail; if they are full, "
-        "see `assent pages get-inbound-liquidity`",
+        f"the channels can receive only {sats(receivable_msat // 1000)} now, so paying it will fail"
+        f"{'' if is_explained else advice}",
     )
 
 

@@ -20,7 +20,16 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.protocol.messages.states import StoreState
 
-__all__ = ["REASON_TEXTS", "Health", "Reason", "ReasonCode", "faults_of", "health", "is_store_working"]
+__all__ = [
+    "REASON_TEXTS",
+    "Health",
+    "Reason",
+    "ReasonCode",
+    "faults_of",
+    "health",
+    "is_store_working",
+    "reason_text",
+]
 
 _STALE_TIP_S = 4 * 3600
 """The age at which a chain tip is stale. A node uses the same limit."""
@@ -99,6 +108,12 @@ _ORACLE_TEXTS = REASON_TEXTS | {
 }
 
 
+def reason_text(code: ReasonCode, role: Role) -> str:
+    """Return the text of a fault of this process. A node's backend is not that of a client on its device."""
+    text = (_ORACLE_TEXTS if role is Role.ORACLE else REASON_TEXTS)[code]
+    return text.replace("chain test`", "chain test --node`") if role is Role.NODE else text
+
+
 class Reason(Struct, frozen=True):
     """One reason why a device is unhealthy. `role` names the process, or is None if that is unknown."""
 
@@ -126,12 +141,14 @@ class Health(Struct, frozen=True, omit_defaults=True):
     """The result of a health check. `ok` is True if there are no `reasons`.
 
     `other_releases` has a line for each machine of another release. That alone is no fault of this device.
+    Nor are `stopped_sales`, the findings of a client that is no receiver.
     """
 
     ok: bool
     reasons: tuple[Reason, ...]
     client_store: StoreHealth | None = None
     other_releases: tuple[str, ...] = ()
+    stopped_sales: tuple[str, ...] = ()
 
 
 def health(
@@ -145,7 +162,7 @@ def health(
 
     With `needs_service`, even the wallet service of a client that is alone and has no service.yaml must be running.
     With `needs_writer`, a standby is unhealthy, so that a load balancer sends it nothing.
-    Only `with_names` fills `other_releases`, since anybody who can connect may read a check over HTTP.
+    Only `with_names` fills `other_releases` and `stopped_sales`, since anybody may read a check over HTTP.
     """
     try:
         readings = read_parties(datadirs, needs_service=needs_service)
@@ -153,23 +170,25 @@ def health(
         code = ReasonCode.DATADIR_UNREADABLE
         return Health(ok=False, reasons=(Reason(code, None, REASON_TEXTS[code]),))
     reasons = tuple(
-        Reason(code, reading.role, (_ORACLE_TEXTS if reading.role is Role.ORACLE else REASON_TEXTS)[code])
+        Reason(code, reading.role, reason_text(code, reading.role))
         for reading in readings
         for code in faults_of(reading)
     )
     lines = tuple(
         dict.fromkeys(line for reading in readings for line in reading.other_releases if with_names)
     )
+    services = [it.status for it in readings if with_names and isinstance(it.status, ServiceStatus)]
+    sales = tuple(line for service in services if not service.is_receiver for line in _stopped_sales(service))
     if (
         store := next(
             (reading.store for reading in readings if reading.store and not reading.is_removed), None
         )
     ) is None:
-        return Health(not reasons, reasons, other_releases=lines)
+        return Health(not reasons, reasons, other_releases=lines, stopped_sales=sales)
     shown = StoreHealth(store.role == "writer", store.lag_records == 0 and not store.is_failing)
     if needs_writer and not shown.writer:
         reasons += (Reason(ReasonCode.STANDBY, Role.SERVICE, REASON_TEXTS[ReasonCode.STANDBY]),)
-    return Health(not reasons, reasons, shown, lines)
+    return Health(not reasons, reasons, shown, lines, sales)
 
 
 def faults_of(reading: Reading) -> list[ReasonCode]:
@@ -226,6 +245,13 @@ def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
         yield ReasonCode.OWN_ORACLE_SILENT
 
 
+def _stopped_sales(service: ServiceStatus) -> Iterator[str]:
+    for channels in service.channels:
+        for finding in (*channels.findings, *channels.recent):
+            if finding.code == ReasonCode.SALES_STOPPED:
+                yield f"{finding.text}; {finding.do}"
+
+
 def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode]:
     if StoppedPart.SETTINGS in service.stopped:
         yield ReasonCode.SETTINGS_UNUSABLE
@@ -235,9 +261,8 @@ def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode
         yield ReasonCode.PROGRAMS_HELD
     if service.has_coordinator is False:
         yield ReasonCode.COORDINATOR_UNREACHABLE
-    for channels in service.channels if service.is_receiver else ():
-        if any(it.code == ReasonCode.SALES_STOPPED for it in (*channels.findings, *channels.recent)):
-            yield ReasonCode.SALES_STOPPED
+    if service.is_receiver and any(_stopped_sales(service)):
+        yield ReasonCode.SALES_STOPPED
     for wallet in service.wallets.values():
         if wallet.is_failing:
             yield ReasonCode.WALLET_FAILING

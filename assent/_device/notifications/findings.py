@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from assent._client.status.node_alarms import alarm_text, is_often_brief, worth_telling
 from assent._device.channels.checks import only_from_host
-from assent._device.monitoring.checks import REASON_TEXTS, ReasonCode, faults_of
+from assent._device.monitoring.checks import ReasonCode, faults_of, reason_text
 from assent._device.monitoring.readings import Reading, Role
 from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.notifications.conditions import Condition, Witness
@@ -117,7 +117,7 @@ def _trouble(role: Role, code: ReasonCode) -> Iterator[Condition]:
         witness = Witness.WRITER if code is ReasonCode.WRITER_SILENT else witness
         text, end = (text.format(process=process) for text in _STOPPING[code])
     elif code in _LESSER:
-        text, after_s = f"The {process} has a fault: {REASON_TEXTS[code]}", _LESSER_S
+        text, after_s = f"The {process} has a fault: {reason_text(code, role)}", _LESSER_S
         end = f"The fault of the {process} has ended ({code})."
     else:
         return

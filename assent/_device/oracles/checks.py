@@ -43,7 +43,7 @@ def _check_own(status: NodeStatus, oracle: OwnOracle) -> Iterator[Problem]:
         yield (Reminder if status.awaits_backend else Problem)(
             ProblemCode.OWN_ORACLE_SILENT,
             f"this node is an oracle, but signs nothing: {oracle.silent}",
-            "check its chain backend with `assent chain test`; it signs again once that follows the chain",
+            "check its chain backend with `assent chain test --node`; it signs again once that follows the chain",
         )
     elif oracle.attests:
         yield Reminder(

@@ -179,7 +179,7 @@ def _view(health: ChannelHealth) -> Iterator[ChannelFinding]:
             "no fresh view of the chain, so a close or a deadline may go unnoticed, and sales and all other "
             f"receipts stop unless {health.threshold} members have one"
         )
-        do = "run `assent chain test` on the member, or `assent status` if it watches by oracles"
+        do = "run `assent chain test --node` on the member, or `assent status` if it watches by oracles"
         yield ChannelFinding("channel-no-view", CRITICAL, text, do)
     for warning in health.warnings:
         yield ChannelFinding(

@@ -23,6 +23,7 @@ LOW_SHARE = 5
 """So she is if less than a fifth of their size is left, or less than a week of sales."""
 
 _MOST_NAMED = 3
+_SIZE_STEP_SATS = 100_000
 
 
 def with_sales(health: ChannelHealth, receivable: Receivable, sales: Sequence[Sale]) -> ChannelHealth:
@@ -49,7 +50,7 @@ def _stopped(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | 
         text = (
             f"nobody can pay {_names(stopped)}, since the channels can receive {_sats(receivable.most_msat)}"
         )
-        return ChannelFinding(_STOPPED, WARNING, f"{text}: {receivable.why}", receivable.do)
+        return _with_cure(_STOPPED, text, receivable, sales)
     if small := [sale for sale in sales if lacking[sale]]:
         text = f"nobody can pay {_names(small)}, since the peer forwards no payment that small"
         do = "ask for more, or ask the peer's owner to lower the channel's minimum HTLC"
@@ -67,12 +68,28 @@ def _low(receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding | None
     elif few := [sale for sale in sales if FEW_SALES * sale.least_msat > room_msat]:
         text = f"{left}, which is fewer than {FEW_SALES} payments to {_names(few)}"
     elif room_msat < receivable.week_msat:
-        text = f"{left}, and a week of sales brings about {_sats(receivable.week_msat)}"
+        text = f"{left}, and a week of sales may bring {_sats(receivable.week_msat)}"
     elif LOW_SHARE * room_msat < receivable.capacity_msat:
         text = f"{left}, which is less than a fifth of their size"
     else:
         return None
-    return ChannelFinding(_LOW, WARNING, f"{text}: {receivable.why}", receivable.do)
+    return _with_cure(_LOW, text, receivable, sales)
+
+
+def _with_cure(code: str, text: str, receivable: Receivable, sales: Sequence[Sale]) -> ChannelFinding:
+    """Add the cause and its advice, which names a size if new channels of the same size would be warned of too."""
+    needed_msat = max(receivable.week_msat, *(FEW_SALES * sale.least_msat for sale in sales))
+    # The peer's reserve and the commitment's fee take a part of even a new channel.
+    if not receivable.is_full or 10 * needed_msat <= 9 * receivable.capacity_msat:
+        return ChannelFinding(code, WARNING, f"{text}: {receivable.why}", receivable.do)
+    size = sats(-(-2 * needed_msat // (1_000 * _SIZE_STEP_SATS)) * _SIZE_STEP_SATS)
+    do = (
+        f"have the peer fund a larger channel with `assent channel renew {receivable.to_renew} {size}`"
+        if receivable.to_renew
+        else f"let a peer open a channel of {size} with `assent channel accept`"
+    )
+    why = f"at {_sats(receivable.capacity_msat)} in all, they are too small for these sales"
+    return ChannelFinding(code, WARNING, f"{text}: {why}", do)
 
 
 def _smallest_msat(receivable: Receivable, sale: Sale) -> int:

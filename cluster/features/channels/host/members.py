@@ -161,7 +161,7 @@ class Members:
         return Refusal(
             Trouble.NO_VIEW,
             f"being paid needs {group.t} members with the same fresh view of the chain",
-            f"run `assent chain test` on {', '.join(map(self.name, blind))}",
+            f"run `assent chain test --node` on {', '.join(map(self.name, blind))}",
         )
 
     def is_view_awaited(self) -> bool:

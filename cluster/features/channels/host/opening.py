@@ -124,10 +124,14 @@ def unreachable(hosted: Hosted) -> Refusal:
     if not note.address:
         advice = f"ask it to, or give its address with {command}"
         return Refusal(Trouble.PEER_UNREACHABLE, f"the peer has not connected ({reason})", f"{advice}")
-    advice = "" if reason.endswith("?") else "; check that it runs, and its address and node id"
+    why = f"cannot reach the peer at {note.address}: {reason}"
     if note.funding is not None:
-        advice = f"{'' if reason.endswith('?') else ';'} check that it runs; if it has moved, run {command}"
-    return Refusal(Trouble.PEER_UNREACHABLE, f"cannot reach the peer at {note.address}: {reason}{advice}")
+        why = f"cannot reach the peer at {note.address} ({reason})" if reason.endswith("?") else why
+        return Refusal(
+            Trouble.PEER_UNREACHABLE, f"{why}", f"check that it runs; if it has moved, run {command}"
+        )
+    advice = "" if reason.endswith("?") else "; check that it runs, and its address and node id"
+    return Refusal(Trouble.PEER_UNREACHABLE, f"{why}{advice}")
 
 
 def _enter(hosted: Hosted) -> Job[None]:

@@ -30,10 +30,13 @@ class Takings:
             self._unstored_msat = 0
 
     def week_msat(self) -> int:
-        """Return a week's takings, at the pace since the first day of the last week that had any."""
+        """Return a week's takings, at the pace since the first day of the last week that had any.
+
+        A few days say little about a week, so the sum is at most doubled.
+        """
         days = self._days()
-        elapsed_ms = self._wall_ms - _DAY_MS * min(days, default=0)
-        return min(_MAX_MSAT, sum(days.values()) * _WEEK_DAYS * _DAY_MS // max(_DAY_MS, elapsed_ms))
+        elapsed_ms, week_ms = self._wall_ms - _DAY_MS * min(days, default=0), _WEEK_DAYS * _DAY_MS
+        return min(_MAX_MSAT, sum(days.values()) * week_ms // max(week_ms // 2, elapsed_ms))
 
     def _days(self) -> dict[int, int]:
         today = self._wall_ms // _DAY_MS

@@ -46,11 +46,6 @@ _NOT_YET = Hindrance(
     ChannelCondition.OPENING, "no channel is open yet", "wait until its funding has 6 confirmations"
 )
 _FULL = "the peers have no more to send"
-_RENEW = Hindrance(
-    ChannelCondition.READY,
-    _FULL,
-    "have the peer fund a new channel in its place with `assent channel renew ID`",
-)
 _ACCEPT = Hindrance(
     ChannelCondition.READY,
     _FULL,
@@ -98,6 +93,8 @@ def receivable_of(abilities: Collection[Ability]) -> Receivable:
         is_brief=bool(briefly) and all(briefly),
         lacks_view=limit.code is Limit.NO_VIEW,
         capacity_msat=sum(each.capacity_msat for each in abilities),
+        is_full=limit.why == _FULL,
+        to_renew=_to_renew(abilities),
     )
 
 
@@ -126,11 +123,25 @@ def _main_limit(abilities: Collection[Ability]) -> Hindrance:
             if it.code is Limit.HIGH_FEE and not each.inbound_msat
         ),
         *(_PEER_LIMITS for each in ready if each.inbound_msat < each.room_msat),
-        *(_RENEW for each in ready if not each.we_fund),
+        *([_renew(short_id)] if (short_id := _to_renew(ready)) else []),
         *(_ACCEPT for _ in ready),
         *(_NOT_YET for each in abilities if each.condition is ChannelCondition.OPENING),
     ]
     return next(iter(limits), _NO_CHANNEL)
+
+
+def _to_renew(abilities: Collection[Ability]) -> str:
+    theirs = [each for each in abilities if each.short_id and not each.we_fund]
+    return min(theirs, key=lambda each: each.room_msat).short_id if theirs else ""
+
+
+def _renew(short_id: str) -> Hindrance:
+    return Hindrance(
+        ChannelCondition.READY,
+        _FULL,
+        f"have the peer fund a new channel with `assent channel renew {short_id}`, or do that and take the "
+        f"earnings with `assent channel collect --renew {short_id}`",
+    )
 
 
 def worth_hinting(abilities: Mapping[bytes, Ability], msat: int) -> list[bytes]:

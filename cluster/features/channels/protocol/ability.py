@@ -95,6 +95,7 @@ class Ability(Struct, frozen=True):
     stop: Stop | None = None
     capacity_msat: int = 0
     we_fund: bool = False
+    short_id: str = ""
 
 
 _FORCE = f"close it with `assent channel close ID --force`, {UNLESS_RESTORED}"
@@ -257,6 +258,7 @@ def _with_amounts(ability: Ability, channel: Channel, facts: ChannelFacts) -> Ab
         stop=stop,
         capacity_msat=1_000 * terms.sats,
         we_fund=terms.we_fund,
+        short_id=channel.id.hex()[:12],
     )
 
 
@@ -285,6 +287,9 @@ def _main_hindrance(condition: ChannelCondition, facts: ChannelFacts) -> Hindran
         is_timely = condition is ChannelCondition.CLOSING and facts.stuck_blocks < SLOW_CLOSE_BLOCKS
         return None if is_timely or condition is ChannelCondition.OPENING else usual
     why, do = one_line(facts.cause.why), one_line(facts.cause.advice)
+    is_unreachable = condition is ChannelCondition.PEER_AWAY and facts.cause.tag == "peer-unreachable"
+    if do and is_unreachable and _is_long(facts.stuck_s, facts.stuck_blocks):
+        do = f"{do}, and if it is gone, {_FORCE}"
     return Hindrance(condition, why, do or usual.do, one_line(facts.cause.tag))
 
 

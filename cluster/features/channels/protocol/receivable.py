@@ -35,6 +35,8 @@ class Receivable(Value, frozen=True):
         lacks_view: the reason is that too few members see the chain.
         capacity_msat: the size of the channels that are ready.
         week_msat: what public routes take in a week, at their recent pace.
+        is_full: nothing but the peers' balances keeps them from receiving more.
+        to_renew: the short id of the fullest channel that a peer has funded, if any.
     """
 
     most_msat: Msat = 0
@@ -47,6 +49,8 @@ class Receivable(Value, frozen=True):
     lacks_view: bool = False
     capacity_msat: Msat = 0
     week_msat: Msat = 0
+    is_full: bool = False
+    to_renew: Text = ""
 
 
 class Sale(Value, frozen=True):
