@@ -193,7 +193,8 @@ def test_bad_input_gets_one_line_and_starts_nothing(purse, cluster):
         ([good, "--max-fee", "5sat", "--via", "swap"], "invalid-payment", 2),
         ([good, "--via", "channel", "--wallet", "vault"], "no-channel-wallet", 3),
     ):
-        outcome = None if code.startswith("invalid-") else "not_paid"  # no invoice was looked up
+        is_looked_up = not code.startswith("invalid-") and code != "invoice-without-amount"
+        outcome = "not_paid" if is_looked_up else None
         assert refusal(purse("pay", *words, fails=exit_code)) == (code, outcome)
     cluster.is_peer_up = False
     cluster.cut()

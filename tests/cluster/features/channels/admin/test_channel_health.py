@@ -39,7 +39,7 @@ from cluster.features.channels.admin import findings as channel_findings
 from cluster.features.channels.admin import forwarding, sales, stuck
 from cluster.features.channels.admin.figures import missing_sats
 from cluster.features.channels.admin.health import member_health
-from cluster.features.channels.protocol import lost_books
+from cluster.features.channels.protocol import false_locks, lost_books
 from cluster.features.channels.protocol.payment_orders import AskPreimage
 from cluster.features.channels.signer.addresses import Listening
 from cluster.features.channels.signer.part import channels_of
@@ -313,7 +313,7 @@ def test_without_money_in_channels_every_finding_is_a_reminder():
 def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
     source = "".join(
         Path(module.__file__).read_text()
-        for module in (channel_findings, forwarding, lost_books, sales, stuck)
+        for module in (channel_findings, false_locks, forwarding, lost_books, sales, stuck)
     )
     codes = set(re.findall(r'"(channel-[a-z-]+)"', source))
     pages = ("guides/monitor.md", "reference/alert-rules.md")
