@@ -14,7 +14,6 @@ from worlds.waiting import eventually
 
 from assent._client.keeping import NotKept, keep_all
 from assent._client.retrying import Retry
-from assent._client.store_gate import StoreGate
 from assent._client.stored_log.former import record_leaving
 from assent._client.stored_log.own_acts import hold_record
 from assent._client.stored_log.remote import local_log
@@ -28,7 +27,7 @@ from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.stores.client_store_checks import client_store_problems
 from assent.cli.commands import run
 from assent.events import ignore
-from assent.http.public.server import _issue_as_writer
+from assent.http.public.server import _Seller
 from assent.service.service_socket import ServiceSocket
 from assent.service.serving import serve
 from assent.service.standby import Standby
@@ -134,7 +133,7 @@ def test_a_poll_deposes_an_idle_writer_which_then_stands_by(
     with pytest.raises(StateError):
         standby.answer({"errand": "00"})
     with pytest.raises(NotKept):
-        asyncio.run(_issue_as_writer(StoreGate(client), None, None))
+        asyncio.run(_Seller(None, client, None).issue(None))
     take_over(client, keys)
     assert not standby.step()
 

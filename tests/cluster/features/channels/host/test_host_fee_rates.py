@@ -114,7 +114,7 @@ def test_the_peers_rate_rises_and_falls_and_the_channel_is_paid_throughout():
 @pytest.mark.parametrize("has_rule", [True, False])
 def test_above_the_cap_the_host_says_why_and_accepts_no_htlc_that_it_could_not_settle(monkeypatch, has_rule):
     if not has_rule:
-        monkeypatch.setattr(Receiver, "_can_settle", lambda *_: True)
+        monkeypatch.setattr(Receiver, "_stop", lambda *_: None)
     world = mainnet().accept(1_500_000)
     invoice = world.invoice(MSAT)
     [htlc_id] = world.peer.pay(invoice.invoice, world.blocks.tip + 147)
