@@ -315,7 +315,7 @@ def test_what_cannot_be_paid_is_said_before_a_provider_is_asked(pocket, provider
     }.items():
         assert said in refused(pocket, 2, text, "--provider", provider.url)
     assert "--provider URL" in refused(pocket, 2, fresh())
-    assert "alone" in refused(pocket, 2, fresh(), "5sat")
+    assert "leave out the amount" in refused(pocket, 2, fresh(), "5sat")
     assert provider.offers == {}
 
 
