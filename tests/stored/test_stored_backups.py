@@ -20,7 +20,7 @@ def test_every_stored_backup_is_read(archive: Path) -> None:
         texts = {name: file.read() for name, file in files.items() if file is not None}
     facts = json.loads(texts["facts.json"])
     known = facts.get("wallets") or {one["name"]: one for one in facts["said"]["wallets"]["wallets"]}
-    backups = [text for text in texts.values() if json.loads(text).get("format") == "assent-backup"]
+    backups = [text for text in texts.values() if b'"assent-backup"' in text]
     assert backups
     for text in backups:
         backup, wallet = read_backup(text)

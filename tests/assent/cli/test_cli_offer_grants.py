@@ -147,7 +147,8 @@ def test_the_budgets_leave_out_limits_that_cannot_apply(home, capsys):
     assert run(["policy", "show", "--budgets", "--wallet", "channels", *AT_NODE]) == 0
     out = capsys.readouterr().out
     assert "700sat left" in out and "payments left" not in out
-    assert "(through channels)" in out and "(in transactions)" not in out
+    kinds = set(re.findall(r"tier `(.*?)`.* \((through channels|in transactions)\)", out))
+    assert ("savings", "in transactions") in kinds and len(dict(kinds)) == len(kinds) > 1
 
 
 @pytest.mark.parametrize(("t", "n", "w"), [(2, 3, 3), (3, 4, 3), (3, 5, 4), (1, 2, 1)])

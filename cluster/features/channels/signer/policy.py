@@ -66,6 +66,7 @@ _SAVINGS = """\
   - name: savings
     when:
       pays_only: {wallet}
+      by_channel: false
       outputs_up_to: 2
       fee_share_up_to: 2%
       velocity: {{window: 7d, fees: 40_000sat, count: 40, per: kind}}
