@@ -38,7 +38,7 @@ from assent.node import Node, Signer
 from cluster.admin.channel_requests import MemberNeeds
 from cluster.admin.member_replies import MemberChange
 from cluster.admin.pending import WalletProposed
-from cluster.errors import Refused, Waiting
+from cluster.errors import ClusterError, Refused, Waiting
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.keygen import Keygen, patience_ms
@@ -241,11 +241,14 @@ def _answer(voter: Voter, vacancy: Vacancy, seller: Seller, patience_s: float) -
             return True
         for change in (change for change in changes if not change.answer):
             is_known = seller.knows_receiver(voter, change.id)
-            if is_known:
-                seller.confirm_owner()  # the others may decide while this prompt waits
-            if any(still.id == change.id for still in _changes(voter, vacancy)):
+            try:
                 voter.answer(bytes.fromhex(change.id), yes=is_known)
+            except ClusterError:
+                if any(still.id == change.id for still in _changes(voter, vacancy)):
+                    raise
+            else:
                 return is_known
+            # The others have decided without this answer, which they can do at any moment.
             if not is_known and _has_joined(voter, vacancy):
                 raise _already_added(vacancy)
         if _has_joined(voter, vacancy):

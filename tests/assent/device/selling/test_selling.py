@@ -20,7 +20,7 @@ from assent.cli.call import Call, PassphraseSource
 from assent.cli.joining.selling_summary import selling_lines
 from assent.cli.output import Output
 from assent.node import Node
-from cluster.errors import Misbehaviour, Refused, UsageError, WrongPassphrase
+from cluster.errors import Misbehaviour, Refused, StateError, UsageError, WrongPassphrase
 from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitation
@@ -63,12 +63,16 @@ def test_a_screen_that_was_left_alone_adds_no_web_server_without_the_passphrase(
         _attended_signer(device, seller)
 
 
-def test_a_change_that_the_others_decide_during_the_passphrase_is_not_answered(monkeypatch):
+def test_a_change_that_the_others_decide_during_the_answer_ends_the_wait(monkeypatch):
+    def too_late(change_id, yes):
+        changes.clear()
+        raise StateError("no open change")
+
     changes = [SimpleNamespace(id="00", answer="")]
     monkeypatch.setattr(finish, "_changes", lambda voter, vacancy: list(changes))
     monkeypatch.setattr(finish, "_has_joined", lambda voter, vacancy: not changes)
-    seller = SimpleNamespace(knows_receiver=lambda voter, change_id: True, confirm_owner=changes.clear)
-    assert finish._answer(None, None, seller, 1)
+    seller = SimpleNamespace(knows_receiver=lambda voter, change_id: True)
+    assert finish._answer(SimpleNamespace(answer=too_late), None, seller, 1)
 
 
 def test_all_devices_derive_one_channel_wallet_that_shares_no_key_with_the_savings():
