@@ -105,7 +105,7 @@ def read_payees(
                 "or --all",
                 code="invoice-not-alone",
             )
-        msat = 1000 * amount_sats(" ".join(arguments[1:]), "payee 1") if arguments[1:] else None
+        msat = _typed_msat(arguments[1:])
         return PayeeList(source=read_source(arguments[0], network), msat=msat)
     if prefer_invoice or any(map(names_invoice, arguments)):
         is_first = bool(arguments) and (
@@ -116,8 +116,7 @@ def read_payees(
                 "give a Lightning invoice without another payee, --batch or --all, and an amount only if it has none",
                 code="invoice-not-alone",
             )
-        msat = 1000 * amount_sats(" ".join(arguments[1:]), "payee 1") if arguments[1:] else None
-        invoice = invoice_to_pay(arguments[0], network, msat)
+        invoice = invoice_to_pay(arguments[0], network, _typed_msat(arguments[1:]))
         return PayeeList(invoice=invoice.text, msat=invoice.amount_msat if invoice.is_amount_chosen else None)
     listed, warnings = _listed_entries(batch, network) if batch else ([], [])
     entries = _with_wallets([*_typed_entries(arguments, network, labels, wallets), *listed], wallets)
@@ -128,6 +127,10 @@ def read_payees(
     ]
     places = {(entry.script, entry.sats or 0): entry.where for entry in reversed(entries)}
     return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)), places=places)
+
+
+def _typed_msat(words: Sequence[str]) -> int | None:
+    return 1000 * amount_sats(" ".join(words), "payee 1") if words else None
 
 
 def _means_source(
