@@ -243,14 +243,16 @@ def _answer(voter: Voter, vacancy: Vacancy, seller: Seller, patience_s: float) -
             is_known = seller.knows_receiver(voter, change.id)
             try:
                 voter.answer(bytes.fromhex(change.id), yes=is_known)
+                is_answered = True
             except ClusterError:
                 if any(still.id == change.id for still in _changes(voter, vacancy)):
                     raise
-            else:
-                return is_known
-            # The others have decided without this answer, which they can do at any moment.
+                is_answered = False
+            # The others can decide without this answer, at any moment.
             if not is_known and _has_joined(voter, vacancy):
                 raise _already_added(vacancy)
+            if is_answered:
+                return is_known
         if _has_joined(voter, vacancy):
             return True
         time.sleep(_POLL_S)

@@ -75,6 +75,15 @@ def test_a_change_that_the_others_decide_during_the_answer_ends_the_wait(monkeyp
     assert finish._answer(SimpleNamespace(answer=too_late), None, seller, 1)
 
 
+def test_a_no_that_comes_after_the_web_server_was_added_advises_to_suspend_it(monkeypatch):
+    monkeypatch.setattr(finish, "_changes", lambda voter, vacancy: [SimpleNamespace(id="00", answer="")])
+    monkeypatch.setattr(finish, "_has_joined", lambda voter, vacancy: True)
+    voter = SimpleNamespace(answer=lambda change_id, yes: None)
+    seller = SimpleNamespace(knows_receiver=lambda voter, change_id: False)
+    with pytest.raises(Refused, match="assent member suspend web"):
+        finish._answer(voter, SimpleNamespace(seats=[SimpleNamespace(name="web")]), seller, 1)
+
+
 def test_all_devices_derive_one_channel_wallet_that_shares_no_key_with_the_savings():
     plans = paired("office", "cloud", "web")
     [charter] = set(map(channel_charter, plans))
