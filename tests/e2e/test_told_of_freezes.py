@@ -17,7 +17,7 @@ from worlds.processes import children_of, parent_of
 from worlds.receiver import receiving
 from worlds.waiting import eventually
 
-from assent._device.processes.processes import log_file, restart_socket
+from assent._device.processes.processes import log_file, stop_device
 from cluster.process.control_socket import process_at
 
 pytestmark = pytest.mark.ordered
@@ -94,8 +94,23 @@ def test_every_killed_child_is_restarted_and_that_is_said(devices, ntfy):
 
 def test_stop_ends_a_device_whose_only_process_waits_for_its_restart(devices):
     office = root_of(devices, "office")
-    supervisor = parent_of(killed(office))
-    eventually(lambda: process_at(restart_socket(office)) or process_at(office.control_socket))
+    supervisor = parent_of(process_at(office.control_socket))
+    killed(office)
     assert devices.run("office", "stop").returncode == 0
+    eventually(lambda: not os.path.exists(f"/proc/{supervisor}/exe"))
+    assert not process_at(office.control_socket)
+
+
+def test_stop_ends_a_device_whose_node_is_killed_just_as_it_is_asked_to_stop(devices, monkeypatch):
+    office = root_of(devices, "office")
+    typed(devices, "office", "run", "--background")
+    node = process_at(office.control_socket)
+    supervisor, kill = parent_of(node), os.kill
+
+    def kill_instead(pid, number):
+        kill(pid, signal.SIGKILL if (pid, number) == (node, signal.SIGTERM) else number)
+
+    monkeypatch.setattr(os, "kill", kill_instead)
+    assert stop_device(office) == ["node"]
     eventually(lambda: not os.path.exists(f"/proc/{supervisor}/exe"))
     assert not process_at(office.control_socket)

@@ -15,7 +15,7 @@ from assent._device.newcomers.pending import enter_if_admitted, is_equipped
 from assent._device.notifications.deaths import Death
 from assent._device.notifications.presence import is_notifier_running, notify_file
 from assent._device.notifications.settings import NotifyingDevice, destinations_of
-from assent._device.processes.processes import ServiceEnded, is_ready, restart_socket
+from assent._device.processes.processes import ServiceEnded, is_ready, supervisor_socket
 from assent.events import Progress
 from cluster.errors import AuthenticationError, ClusterError, StateError
 from cluster.io.presence import exists
@@ -118,11 +118,12 @@ class PartyChild(Child):
         super().attend()
         if self._tries_left and self.process and process_at(self._party.control_socket) == self.process.pid:
             self._tries_left = 0
-            self.close()
 
     def is_ready(self) -> bool:
         """Like `Child.is_ready`. One that dies before this is not restarted, since whoever waits must hear of it."""
         self._has_been_ready = super().is_ready()
+        if self._has_been_ready:
+            self._mark()
         return self._has_been_ready
 
     def report_failure(self) -> None:
@@ -131,10 +132,10 @@ class PartyChild(Child):
             self._report(self._failure)
 
     def close(self) -> None:
-        """Remove the socket by which `assent stop` finds the supervisor during a restart."""
+        """Remove the socket by which `assent stop` finds the supervisor."""
         if self._marker is not None:
             self._marker.close()
-            restart_socket(self._party).unlink(missing_ok=True)
+            supervisor_socket(self._party).unlink(missing_ok=True)
             self._marker = None
 
     def _ended(self, code: int) -> None:
@@ -152,10 +153,11 @@ class PartyChild(Child):
             self._failure = _how(code) if self._has_been_ready or _is_kill(code) else ""
 
     def _mark(self) -> None:
+        """Listen for `assent stop`. If an earlier supervisor still does, or the disk is full, a kill tries again."""
         if self._marker is None:
             with suppress(ClusterError):
-                clear_stale(restart_socket(self._party))
-                self._marker = listen(restart_socket(self._party), MAX_CLIENTS)
+                clear_stale(supervisor_socket(self._party))
+                self._marker = listen(supervisor_socket(self._party), MAX_CLIENTS)
 
 
 class ServiceChild(Child):

@@ -7,8 +7,7 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -32,12 +31,14 @@ __all__ = [
     "is_service_running",
     "log_file",
     "parties_of",
-    "restart_socket",
     "stop_device",
+    "supervisor_socket",
 ]
 
 STOP_S = 20.0
-"""Seconds that a process has to exit after SIGTERM."""
+"""Seconds that a process has to exit after SIGTERM. Then `assent run` kills it."""
+
+_WAIT_S = STOP_S + 10
 
 _READY = b'"ready": true'
 
@@ -93,36 +94,53 @@ def stop_device(datadir: DataDir) -> list[str]:
 
     Raises:
         UsageError: none of them is running.
-        StateError: one is still running after `STOP_S` seconds.
+        StateError: one is still running some time after `STOP_S`.
     """
     parties = {"oracle": datadir} if exists(datadir.oracle_settings_file) else parties_of(datadir)
-    pids = {role: pid for role, party in parties.items() if (pid := _process_of(party))}
+    # Supervisors come first, because one would restart a process that is killed at this moment.
+    sockets = [
+        *((role, supervisor_socket(party)) for role, party in parties.items()),
+        *((role, party.control_socket) for role, party in parties.items()),
+    ]
+    pids = {socket: pid for _, socket in sockets if (pid := process_at(socket))}
     if not pids:
         raise UsageError("none of this device's processes is running", code="not-running")
-    restarts = [socket for socket in map(restart_socket, parties.values()) if process_at(socket)]
-    for pid in pids.values():
-        with suppress(ProcessLookupError):  # when one exits, `assent run` stops the others
-            os.kill(pid, signal.SIGTERM)
-    deadline = time.monotonic() + STOP_S
-    while any(process_at(party.control_socket) for party in parties.values()) or any(map(exists, restarts)):
+    for pid in dict.fromkeys(pids.values()):
+        _send(pid, signal.SIGTERM)
+    _wait_for_exits(pids)
+    stop_retired(datadir)
+    stopped = {role for role, socket in sockets if socket in pids}
+    return [role for role in parties if role in stopped]
+
+
+def _wait_for_exits(pids: Mapping[Path, int]) -> None:
+    """Wait until each process has removed its socket or died.
+
+    Connecting would not tell, because a process that accepts nothing looks absent once its queue is full.
+    """
+    deadline = time.monotonic() + _WAIT_S
+    while left := {pid for socket, pid in pids.items() if exists(socket) and _send(pid, 0)}:
         if time.monotonic() > deadline:
             raise StateError(
-                f"not all of the processes {', '.join(map(str, pids.values()))} stopped within {STOP_S:g} s; "
+                f"not all of the processes {', '.join(map(str, sorted(left)))} stopped within {_WAIT_S:g} s; "
                 "run `assent stop` again, or kill them",
                 code="stop-failed",
             )
         time.sleep(0.05)
-    stop_retired(datadir)
-    return list(pids)
 
 
-def restart_socket(party: DataDir) -> Path:
-    """Return the socket at which `assent run` listens while it restarts a party's process."""
-    return party.path / "restart.sock"
+def _send(pid: int, signal_number: int) -> bool:
+    """Signal a process, and return False if there is none."""
+    try:
+        os.kill(pid, signal_number)
+    except ProcessLookupError:
+        return False
+    return True
 
 
-def _process_of(party: DataDir) -> int:
-    return process_at(party.control_socket) or process_at(restart_socket(party))
+def supervisor_socket(party: DataDir) -> Path:
+    """Return the socket by which `assent stop` finds the `assent run` that would restart a party's process."""
+    return party.path / "supervisor.sock"
 
 
 def is_service_running(datadir: DataDir) -> bool | None:

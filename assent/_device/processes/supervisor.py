@@ -133,7 +133,7 @@ def _outcome(datadir: DataDir, signal_number: int, children: Sequence[Child]) ->
         return None
     if signal_number != signal.SIGCHLD:
         return DeviceExit(interrupted=signal_number == signal.SIGINT, exit_code=0)
-    # `assent stop` signals the children directly, and then they all exit with 0.
+    # A child that was sent SIGTERM has exited with 0.
     failure = next((max(child.exit_code, 1) for child in children if child.exit_code), 0)
     if failure == AuthenticationError.exit_code and is_client_due(datadir):
         return None  # a wallet service exits when it learns of its key's removal
@@ -233,9 +233,10 @@ def _terminate(children: Sequence[Child]) -> None:
     running = [(child, child.process) for child in children if child.process is not None]
     for _, process in running:
         process.terminate()
+    deadline = time.monotonic() + STOP_S
     for child, process in running:
         try:
-            process.wait(STOP_S)
+            process.wait(deadline - time.monotonic())
         except subprocess.TimeoutExpired:
             process.kill()
         child.exit_code = process.wait()
