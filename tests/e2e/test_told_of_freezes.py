@@ -13,7 +13,7 @@ from e2e.joined import Devices, root_of
 from e2e.terminals import WHERE_TO_NOTIFY
 from e2e.test_inbox_air_gapped import typed
 from worlds.ports import free_port
-from worlds.processes import children_of, parent_of
+from worlds.processes import children_of, has_exited, parent_of
 from worlds.receiver import receiving
 from worlds.waiting import eventually
 
@@ -97,7 +97,7 @@ def test_stop_ends_a_device_whose_only_process_waits_for_its_restart(devices):
     supervisor = parent_of(process_at(office.control_socket))
     killed(office)
     assert devices.run("office", "stop").returncode == 0
-    eventually(lambda: not os.path.exists(f"/proc/{supervisor}/exe"))
+    eventually(lambda: has_exited(supervisor))
     assert not process_at(office.control_socket)
 
 
@@ -112,5 +112,5 @@ def test_stop_ends_a_device_whose_node_is_killed_just_as_it_is_asked_to_stop(dev
 
     monkeypatch.setattr(os, "kill", kill_instead)
     assert stop_device(office) == ["node"]
-    eventually(lambda: not os.path.exists(f"/proc/{supervisor}/exe"))
+    eventually(lambda: has_exited(supervisor))
     assert not process_at(office.control_socket)

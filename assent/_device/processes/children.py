@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import select
 import signal
 import socket
 import subprocess
@@ -23,9 +24,11 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import MAX_CLIENTS, process_at
 from cluster.process.unix_sockets import clear_stale, listen
 
-__all__ = ["Child", "NotifierChild", "PartyChild", "ServiceChild", "Spawn"]
+__all__ = ["STOP_SIGNALS", "Child", "NotifierChild", "PartyChild", "ServiceChild", "Spawn"]
 
 Spawn = Callable[[], subprocess.Popen[bytes]]
+
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 _LONGEST_RESTART_S = 300
 _LOOK_AGAIN_S = 5
@@ -135,8 +138,9 @@ class PartyChild(Child):
         """Remove the socket by which `assent stop` finds the supervisor."""
         if self._marker is not None:
             self._marker.close()
-            supervisor_socket(self._party).unlink(missing_ok=True)
             self._marker = None
+            with suppress(OSError):  # a disk that has turned read-only must not hide why the process ended
+                supervisor_socket(self._party).unlink()
 
     def _ended(self, code: int) -> None:
         if self._has_been_ready and _is_kill(code):
@@ -166,6 +170,14 @@ class ServiceChild(Child):
     def __init__(self, progress: Progress, spawn: Spawn, client: DataDir) -> None:
         super().__init__(progress, "client", spawn)
         self._client = client
+
+    def is_ready(self) -> bool:
+        """Like `Child.is_ready`, but give up at a stop signal, since a slow store can delay the start for long."""
+        output = self.process and self.process.stdout
+        while output and not select.select([output], [], [], _READY_LOOK_S)[0]:
+            if signal.sigpending().intersection(STOP_SIGNALS):
+                return False
+        return super().is_ready()
 
     def _may_start(self) -> bool:
         try:

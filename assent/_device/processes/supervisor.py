@@ -15,7 +15,14 @@ from msgspec import Struct
 from assent._client.members.known import node_beside
 from assent._device.directory.locating import RETIRED
 from assent._device.notifications.deaths import Death, note_deaths
-from assent._device.processes.children import Child, NotifierChild, PartyChild, ServiceChild, Spawn
+from assent._device.processes.children import (
+    STOP_SIGNALS,
+    Child,
+    NotifierChild,
+    PartyChild,
+    ServiceChild,
+    Spawn,
+)
 from assent._device.processes.processes import STOP_S, ServiceEnded, parties_of
 from assent._device.processes.program import program, started
 from assent._device.renewal.retiring import advance, is_client_due, is_renewing, watching
@@ -28,7 +35,6 @@ from cluster.process.party import unseal_seed
 
 __all__ = ["DeviceExit", "run_device"]
 
-_STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _WAKE_SIGNALS = (signal.SIGCHLD, signal.SIGALRM)
 
 _START_TRIES = 20
@@ -73,7 +79,7 @@ def _run_changed_over(progress: Progress, datadir: DataDir, passphrase: bytes) -
     """Run the device again. Nobody attends this start, and any command may have a stopped party's lock just then."""
     for tries_left in reversed(range(_START_TRIES)):
         signal.alarm(0)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, (*STOP_SIGNALS, *_WAKE_SIGNALS))
         ready: list[str] = []
         try:
             ended = _run(progress, datadir, lambda: passphrase, ready.extend)
@@ -109,7 +115,7 @@ def _run(
     note_deaths(home)
     for number in _WAKE_SIGNALS:
         signal.signal(number, lambda number, frame: None)  # an ignored signal would not wake `sigwait`
-    signal.pthread_sigmask(signal.SIG_BLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
+    signal.pthread_sigmask(signal.SIG_BLOCK, (*STOP_SIGNALS, *_WAKE_SIGNALS))
     try:
         for child in (*children, *helpers, *notifier):
             child.attend()
@@ -223,8 +229,8 @@ def _wait(children: Sequence[Child], helpers: Sequence[Child], is_due: Callable[
             helper.attend()
         left_s = min(child.due_at_s for child in (*children, *helpers)) - time.monotonic()
         signal.setitimer(signal.ITIMER_REAL, max(left_s, 0.01) if math.isfinite(left_s) else 0)
-        signal_number = signal.sigwait((*_STOP_SIGNALS, *_WAKE_SIGNALS))
-        if signal_number in _STOP_SIGNALS or (signal_number == signal.SIGALRM and is_due()):
+        signal_number = signal.sigwait((*STOP_SIGNALS, *_WAKE_SIGNALS))
+        if signal_number in STOP_SIGNALS or (signal_number == signal.SIGALRM and is_due()):
             return signal_number
 
 

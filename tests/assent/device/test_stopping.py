@@ -1,12 +1,15 @@
 # tier: quick
 """`assent stop` reports what really happened, also to processes that hang or are killed."""
 
+import errno
 import os
 import signal
 import subprocess
 import sys
 import threading
 from contextlib import ExitStack, closing
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from worlds.waiting import eventually
@@ -23,7 +26,7 @@ import pathlib, signal, sys
 from cluster.process.unix_sockets import listen
 signal.signal(signal.SIGTERM, signal.{handler})
 listener = listen(pathlib.Path(sys.argv[1]), 1)
-print('{{"ready": true}}', flush=True)
+print(flush=True)
 signal.pause()
 """
 
@@ -89,3 +92,42 @@ def test_a_supervisor_that_started_beside_an_earlier_one_is_found_during_a_resta
             assert child.is_ready()
         eventually(lambda: child.attend() or deaths, pause_s=0.01)
         assert process_at(supervisor_socket(home)) == os.getpid()
+
+
+def test_children_share_one_deadline():
+    timeouts = []
+
+    def wait(timeout=None):
+        timeouts.append(timeout)
+
+    stopping = [children.Child(print, name, None) for name in ("node", "client")]
+    for child in stopping:
+        child.process = SimpleNamespace(terminate=lambda: None, wait=wait)
+    supervisor._terminate(stopping)
+    first, second = filter(None, timeouts)
+    assert second < first < supervisor.STOP_S
+
+
+def test_a_supervisor_is_found_once_its_child_is_ready_and_ends_on_a_read_only_disk(
+    home, listening, monkeypatch
+):
+    def unlink(path, missing_ok=False):
+        raise OSError(errno.EROFS, "Read-only file system")
+
+    child = children.PartyChild(print, "node", lambda: listening(home.control_socket, "SIG_DFL"), home)
+    child.attend()
+    monkeypatch.setattr(children, "is_ready", lambda process: True)
+    assert child.is_ready()
+    assert process_at(supervisor_socket(home)) == os.getpid()
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "unlink", unlink)
+        supervisor._terminate([child])
+    assert not process_at(supervisor_socket(home))
+
+
+def test_a_stop_does_not_wait_for_a_wallet_service_that_is_slow_to_start(home, listening, monkeypatch):
+    monkeypatch.setattr(children, "_READY_LOOK_S", 0)
+    monkeypatch.setattr(signal, "sigpending", lambda: {signal.SIGTERM})
+    service = children.ServiceChild(print, None, home)
+    service.process = listening(home.control_socket, "SIG_DFL")  # it writes no further line
+    assert not service.is_ready()
