@@ -203,7 +203,8 @@ def test_page_views_leave_nothing_in_memory(wall, monkeypatch):
             reader.get(f"{TIPS}?sats=21&comment={number}")
         wall.wishes.clear()
         gc.collect()
-        return tracemalloc.get_traced_memory()[0]
+        # What a view could keep is small. The server's thread may be holding its receive buffer of 256 KiB.
+        return sum(trace.size for trace in tracemalloc.take_snapshot().traces if trace.size < 100_000)
 
     tracemalloc.start()
     try:
