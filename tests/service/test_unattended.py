@@ -102,8 +102,11 @@ def test_a_killed_service_delivers_every_event_and_announces_only_the_request_th
         eventually(lambda: shop.requests)
         wallet.pay(FRIEND, 20_000)
         asked = wallet.ask_to_pay(55_000)
-        [notice] = eventually(lambda: ntfy.accepted)
-        assert notice.body.decode().endswith(f"assent approve {wallet.asked()[0][:16]}")
+        eventually(lambda: len(ntfy.accepted) > 1)
+        request_id = wallet.asked()[0][:16]
+        notice, question = (posted.body.decode() for posted in ntfy.accepted)
+        assert f"a rule with `notify` has matched request {request_id}" in notice
+        assert question.endswith(f"assent approve {request_id}")
         cluster.kill_service()
         shop.answer = lambda posted: 200
         wallet.approve()
@@ -115,8 +118,8 @@ def test_a_killed_service_delivers_every_event_and_announces_only_the_request_th
         eventually(lambda: ("payment.broadcast", asked) in delivered())
         assert delivered()[:2] == [("deposit.confirmed", None)] * 2
         assert [kind for kind, _ in delivered()].count("payment.broadcast") == 2
-        eventually(lambda: len(ntfy.requests) > 1)
-        assert [b"was killed" in posted.body for posted in ntfy.requests] == [False, True]
+        eventually(lambda: len(ntfy.requests) > 2)
+        assert [b"was killed" in posted.body for posted in ntfy.requests] == [False, False, True]
     assert "webhook 1 (127.0.0.1)" in cluster.service_log()
     assert not [text for text in ("HIDDEN", secret[6:], "topic") if text in cluster.service_log()]
 
