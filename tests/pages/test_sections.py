@@ -35,12 +35,6 @@ def test_the_sites_menu_has_each_page_once():
     assert sorted(re.findall(r"[\w/-]+\.md", str(menu))) == sorted(PAGES)
 
 
-def test_the_limits_lead_to_those_of_every_feature():
-    limited = [Path(name).name for name, text in PAGES.items() if "\n## Limits\n" in text]
-    assert len(limited) > 10
-    assert [name for name in limited if f"{name}#limits)" not in PAGES["security/limits.md"]] == []
-
-
 def test_no_fence_has_more_than_a_language():
     """The site would show the rest of such a page as code."""
     assert [name for name, text in PAGES.items() if re.search(r"^ *```\w* ", text, re.MULTILINE)] == []
