@@ -113,7 +113,6 @@ nav:
           - reference/exit-codes.md
           - reference/error-codes.md
           - reference/metrics.md
-          - reference/alert-rules.md
       - Formats:
           - reference/compatibility.md
           - reference/file-formats.md

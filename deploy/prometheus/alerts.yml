@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. `assent pages reference/alert-rules` says what to do about each alert.
+# Alert rules for Prometheus. `assent pages reference/metrics#alerts` says what to do about each alert.
 # After a change, run `promtool test rules alerts_test.yml`.
 groups:
   - name: assent
@@ -94,6 +94,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The client {{ $labels.name }} cannot use its state store, so new payments wait."
+      # Scrape each machine once, and give the clients of different clusters different names.
       - alert: AssentNotOneWriter
         expr: sum by (name) (assent_client_writer and assent_up == 1) != 1
         for: 2m

@@ -280,7 +280,7 @@ def test_wallet_figures_need_no_lock_and_are_never_guessed(tmp_path: Path, monke
 
 
 def test_the_page_the_rules_and_the_dashboard_agree_with_the_metrics() -> None:
-    pages = ("guides/monitor.md", "reference/alert-rules.md", "reference/metrics.md")
+    pages = ("guides/monitor.md", "reference/metrics.md")
     page = "".join((REPOSITORY / "docs" / name).read_text() for name in pages)
     rules, tests, dashboard = (
         (REPOSITORY / "deploy" / name).read_text()

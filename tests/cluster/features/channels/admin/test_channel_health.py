@@ -316,8 +316,8 @@ def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
         for module in (channel_findings, false_locks, forwarding, lost_books, sales, stuck)
     )
     codes = set(re.findall(r'"(channel-[a-z-]+)"', source))
-    pages = ("guides/monitor.md", "reference/alert-rules.md")
-    page = "".join((REPOSITORY / "docs" / name).read_text() for name in pages)
+    page = (REPOSITORY / "docs/reference/metrics.md").read_text()
+    page = page.partition("## Channel findings")[2].partition("\n## ")[0]
     assert codes == set(re.findall(r"^\| `(channel-[a-z-]+)`", page, re.MULTILINE))
     assert codes == {code for code in ProblemCode if code.startswith("channel-")}
 
