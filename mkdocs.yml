@@ -148,10 +148,12 @@ nav:
           - internals/members.md
           - internals/resharing.md
           - internals/backups-and-epochs.md
+          - internals/records-and-time.md
           - internals/rollback.md
           - internals/state-stores.md
           - internals/one-writer.md
       - Signer and coordinator:
+          - internals/signing.md
           - internals/one-signature.md
           - internals/policy.md
           - internals/payees.md
