@@ -62,17 +62,13 @@ nav:
       - Lightning:
           - guides/pay-an-invoice.md
           - guides/hold-a-channel.md
-          - guides/be-paid.md
           - guides/get-inbound-liquidity.md
-          - guides/forward-payments.md
           - guides/sell-a-page.md
-          - guides/connect-an-app.md
-          - guides/fund-an-lnd-channel.md
+          - guides/take-payments-in-a-shop.md
       - Programs:
           - guides/tokens.md
           - guides/be-notified.md
           - guides/webhooks.md
-          - guides/take-payments-in-a-shop.md
       - Operate:
           - guides/run-a-node.md
           - guides/run-with-compose.md

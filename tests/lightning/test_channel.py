@@ -1,4 +1,4 @@
-"""The wallet opens a channel of a real lnd and gets the rest back, as in docs/guides/fund-an-lnd-channel.md."""
+"""The wallet opens a channel of a real lnd and gets the rest back, as in docs/guides/hold-a-channel.md."""
 
 from __future__ import annotations
 

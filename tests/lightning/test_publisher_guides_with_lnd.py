@@ -36,7 +36,7 @@ from cluster.process.party import opened, unseal_seed
 
 pytestmark = [pytest.mark.ordered, pytest.mark.lnd, pytest.mark.skipif(bool(missing()), reason=missing())]
 
-SELL, CONNECT, SITE = "sell-a-page", "connect-an-app", "https://news.example"
+SELL, CONNECT, SITE = "sell-a-page", "take-payments-in-a-shop", "https://news.example"
 APPROVERS = "office", "cloud"
 """With the inviter, these are three of the four nodes."""
 

@@ -1,5 +1,5 @@
 # tier: quick
-"""The pages on trying a policy and on a receive-only shop: their profiles load, and their cases pass."""
+"""The page on trying a policy: its profiles load, and their cases pass."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from policy.trying.golden import run_cases
 from policy.trying.simulate import simulate
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
-PAGES = ("take-payments-in-a-shop.md", "try-a-policy.md")
+PAGES = ("try-a-policy.md",)
 
 
 def blocks(page: str, kind: str) -> list[str]:

@@ -35,7 +35,7 @@ __all__ = ["hint", "use_hint"]
 def hint(call: Call, *, prefix: str, wallet: str, upstream: str, lnd: bool) -> None:
     """Print the route hint with which the peer of channel ID can be paid through this wallet.
 
-    The policies must list the channel under channels.forward. `assent pages forward-payments` has the steps.
+    The policies must list the channel under channels.forward. `assent pages get-inbound-liquidity` has the steps.
     """
     known = known_channel_wallet(call, wallet)
     with as_client(call, before_unlock=require_coordinator) as client:

@@ -18,7 +18,7 @@ from lightning.log.state import Channel
 from lightning.values import Refusal
 from policy.judging.channel_tags import NO_ROUTING
 
-_SEE = "see `assent pages forward-payments`"
+_SEE = "see `assent pages get-inbound-liquidity#forward-payments`"
 
 
 def hint_news(wallet: WalletParts, hints: Hints, asked: AskHint) -> News:
