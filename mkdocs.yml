@@ -106,7 +106,6 @@ nav:
           - reference/api.md
           - reference/nwc.md
           - reference/events.md
-          - reference/exit-codes.md
           - reference/error-codes.md
           - reference/metrics.md
       - Formats:

@@ -63,7 +63,7 @@ def _assent() -> None:
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Run one command and return its exit code (see docs/reference/exit-codes.md)."""
+    """Run one command and return its exit code (see docs/reference/error-codes.md)."""
     arguments = list(arguments)
     if "_ASSENT_COMPLETE" in os.environ:  # shell completion: click prints the candidates and exits
         _assent.main(arguments, prog_name="assent", complete_var="_ASSENT_COMPLETE", standalone_mode=False)

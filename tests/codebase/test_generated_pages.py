@@ -1,5 +1,6 @@
 """The generated references match the program."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -37,14 +38,15 @@ def test_a_generated_page_is_up_to_date(name):
     assert (ROOT / "docs" / name).read_text(encoding="utf-8") == PAGES[name].page(), "run `make docs`"
 
 
-def test_the_command_reference_gives_each_option_its_own_text_in_place_or_as_shared():
-    head, *sections = commands_doc.page().split("\n### ")
-    shared = head.partition("## Shared options")[2]
+def test_the_command_reference_names_each_option_and_the_man_page_explains_it():
+    _, *sections = commands_doc.page().split("\n### ")
+    _, *manual = man_page.page().replace("\\-", "-").replace("\\&", "").replace("\\e", "\\").split("\n.SS ")
     commands = [command for group in GROUPS.values() for name in group for command in commands_below(name)]
-    for command, section in zip(commands, sections, strict=True):
-        listed = section.partition("(#shared-options): ")[2]
+    for command, section, details in zip(commands, sections, manual, strict=True):
+        listed = section.partition("\nOptions: ")[2]
         for flags, text in command.options:
-            assert f"- `{flags}`: {text}\n" in (shared if f"`{flags}`" in listed else section), command.name
+            assert all(f"`{name}`" in listed for name in re.findall(r"--[\w-]+", flags)), command.name
+            assert f".B {flags}\n{text}" in details, command.name
 
 
 def test_the_config_reference_lists_exactly_the_keys_that_the_parsers_accept(monkeypatch):

@@ -59,5 +59,5 @@ def test_a_stopped_host(purse, cluster):
 
 
 def test_the_manual_explains_every_tag_with_which_a_payment_waits_or_fails():
-    page = (Path(__file__).parents[2] / "docs/reference/exit-codes.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/error-codes.md").read_text()
     assert not [tag for tag in PayTrouble if f"`{tag}`" not in page]

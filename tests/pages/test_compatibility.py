@@ -21,7 +21,7 @@ def test_it_names_every_kind_of_record():
 
 def test_it_names_every_exit_code():
     raised = {getattr(errors, name).exit_code for name in errors.__all__ if name[0].isupper()}
-    table = section("exit-codes.md", "Exit codes")
+    table = section("error-codes.md", "Exit codes")
     named = {int(code) for code in re.findall(r"^\| (\d+) \|", table, re.MULTILINE)}
     assert raised <= named
     assert named == raised | {0, 130}
