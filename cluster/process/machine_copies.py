@@ -2,7 +2,7 @@
 
 A copied process must not reuse its nonces. The kernel sends a uevent (`NEW_VMGENID=1`) on an unprivileged
 netlink socket. If the hypervisor, the kernel or a sandbox does not provide it, only the clock checks remain
-(docs/security/machine-threats.md).
+(docs/security/threats.md).
 """
 
 from __future__ import annotations

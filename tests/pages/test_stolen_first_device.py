@@ -10,7 +10,7 @@ from worlds.world import World
 from assent.cli.commands import run
 from cluster.features.pairing.protocol.set_ups import node_policies
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/security/policy-threats.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/security/threats.md"
 PAYEE = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"
 
 

@@ -6,6 +6,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+import yaml
 
 TESTS = Path(__file__).parents[1]
 
@@ -72,20 +73,26 @@ def tier_of(file):
 
 
 @cache
-def _threat_names():
-    pages = TESTS.parent.glob("docs/security/*-threats.md")
-    text = "".join(page.read_text(encoding="utf-8") for page in pages)
-    return set(re.findall(r"`(?:tests/[\w/]+/)?(test_\w+(?:\.py)?)`", text))
+def threat_lists():
+    """Return the content of each file in tests/threats/."""
+    files = sorted((TESTS / "threats").rglob("*.yaml"))
+    return [yaml.load(file.read_bytes(), Loader=yaml.CSafeLoader) for file in files]
+
+
+@cache
+def threat_names():
+    """Return the test functions and test files that tests/threats/ names."""
+    return {name for listed in threat_lists() for threat in listed["threats"] for name in threat["tests"]}
 
 
 @cache
 def threat_tests(file):
-    """Return the file's functions that the threat pages name. If they name only the file, return its first one.
+    """Return the file's functions that tests/threats/ names. If it names only the file, return its first one.
 
     `ci` runs a case of each, whatever the file's tier. It lacks the tools for those of the Android app.
     """
     if file.is_relative_to(TESTS / "android"):
         return []
     functions = re.findall(r"(?m)^def (test_\w+)", file.read_text(encoding="utf-8"))
-    named = [name for name in functions if name in _threat_names()]
-    return named or (functions[:1] if file.name in _threat_names() else [])
+    named = [name for name in functions if name in threat_names()]
+    return named or (functions[:1] if file.name in threat_names() else [])

@@ -56,7 +56,7 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def _threat_cases(items):
-    """Return the first case of each test that the threat pages name, and the tests before it in an `ordered` file."""
+    """Return the first case of each test that tests/threats/ names, and the tests before it in an `ordered` file."""
     first_cases = {}
     for at, item in enumerate(items):
         if item.originalname in threat_tests(item.path):

@@ -71,7 +71,7 @@ After=network-online.target time-sync.target"""
 
 _FAMILIES = "RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6"
 _NODE_FAMILIES = f"""\
-# AF_NETLINK is how the kernel reports that this virtual machine was cloned (docs/security/machine-threats.md).
+# AF_NETLINK is how the kernel reports that this virtual machine was cloned (docs/security/threats.md).
 {_FAMILIES} AF_NETLINK"""
 
 _SANDBOX = """
