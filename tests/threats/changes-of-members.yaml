@@ -179,3 +179,51 @@ remains:
   - >-
     Whoever has the keys of most nodes, also those of an earlier roster, can offer a client a false wallet, and two
     nodes can offer an approver one. So compare a new wallet's fingerprint with that on your nodes.
+  - >-
+    A signature cannot be taken back. A withdrawn proposal still becomes a link if a quorum of nodes had signed it.
+  - >-
+    A coordinator can withhold an approver's refusal, and the refusal of an owner who had first approved.
+  - >-
+    A malicious proposer and coordinator together can pass off a running node as a spare to nodes that have no
+    record of it: new or recovered ones, and those that only ever ran beside it for less than an hour at a time. The
+    approvers then have to notice its name.
+  - >-
+    While a lost node is in the roster, no epoch becomes final.
+  - >-
+    A wallet with fewer than t nodes left cannot change its members. Neither a newcomer nor a removed approver can
+    then consent to a change of the policy that all wallets share.
+  - >-
+    The proposer can withdraw a proposal until it is signed, so a stolen device must not be the one that proposes.
+  - >-
+    As many stolen nodes as the quorum for changes gain no say in a wallet that needs more, but they can obstruct
+    it: their rivals can displace its newcomers until an epoch is final, and they can use up the 1,024 links.
+  - >-
+    Two rivals can both become final if they share no honest node, or if the shared ones lose their records or are
+    overruled by their owners. No rule prevents that in a 2-of-3 while two nodes may replace a lost third. Only a
+    device that is shown both raises the alarm, and a coordinator can keep the sides apart.
+  - >-
+    A backup does not show which wallets are newer than a link. At a node restored from one, a removed party stays
+    in every wallet whose t exceeds the link's signatures.
+  - >-
+    A silent new holder can stall a change, and so can a malicious coordinator, or two that choose different
+    dealers.
+  - >-
+    A stalled change keeps a retiring node signing until the owners suspend it. A coordinator that shows the share
+    link only to the successor lets that node's budgets refill meanwhile.
+  - >-
+    A stolen node can still finish a change that was dealt to it. If that change needs every node, the others are
+    then too few, and only the earlier shares can move the coins: t seed phrases with the earlier backup.
+  - >-
+    An honest member that is wrongly called lost can, with a malicious one's help, end up on a separate chain of
+    epochs. Rivals can also keep each other from becoming final, and one that calls a chosen dealer lost or stolen
+    makes new holders ignore its contribution. `assent wallet refresh` then starts a higher change.
+  - >-
+    A dealer that colludes with a new holder can make that holder's share zero, and all t dealers together can
+    cancel a coefficient. The change then fails with no culprit.
+  - >-
+    A dealer's owner must approve every change since the last dealing, even one that a later change undoes.
+  - >-
+    Old holders that have not heard of a change still sign with each other, and with a stolen device.
+  - >-
+    t holders of any earlier epoch can admit a newcomer, if a quorum of the roster signs too. They have the key
+    anyway.

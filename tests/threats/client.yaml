@@ -244,3 +244,9 @@ remains:
   - >-
     The nodes remember a payment's key only where each quorum has a node that signed it or saw it signed. Two nodes
     of a 2-of-4 can sign again what the other two signed while they were off.
+  - >-
+    In a cluster with approvers, a client or coordinator learns from the verdicts whether an address that it names
+    is listed or was paid.
+  - >-
+    A payee file is not searched for look-alikes. A node counts a signed payment's payee as paid, even if the client
+    never sent it. Whoever gets another spend of that payment's coins signed makes its payees new again.

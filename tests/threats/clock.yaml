@@ -33,3 +33,8 @@ remains:
   - >-
     If an owner does not read the date above a passphrase prompt, a malicious peer and a forged clock refill a
     budget once per passphrase or passkey.
+  - >-
+    In an n-of-n wallet all peers may be malicious, so their confirmation of a clock proves nothing.
+  - >-
+    Only Linux reports sleep. Elsewhere, a clock that is set back by exactly the sleep's length stays trusted, and
+    spends signed then later look older than they are.

@@ -67,3 +67,9 @@ remains:
   - >-
     While an air-gapped signer is being removed, its peers do not tell it how far its record log had got, so only
     its anchor file detects a rollback.
+  - >-
+    A node that lacks a change of members obeys the parties that it removed, and cannot tell withheld replies from
+    peers that are off. It must go on without them, or t seed phrases would not be enough to spend. This concerns a
+    node that is recovered from an older backup and hears no peer for 10 s, one whose quarantine ends before a
+    current peer has replied, a disk that is restored with its anchor, and a recovered air-gapped signer. A removed
+    party still needs t nodes that are behind or malicious.

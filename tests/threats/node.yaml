@@ -200,3 +200,9 @@ remains:
   - >-
     A thief with any joined computer and its passphrase can request payments with its own client. `door.payers` does
     not bind that client, but the policies do, including their `asked_by`.
+  - >-
+    The thief of a device can fill its quota on the board, so that its earlier stops miss a machine that lacks them.
+  - >-
+    Statements that expire soon free their quota, so a stolen member can grow the logs until it is removed.
+  - >-
+    A thief with a node's key can forge its holds, which bind that node until it has a new key.

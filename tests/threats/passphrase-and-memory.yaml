@@ -71,3 +71,9 @@ remains:
   - >-
     Whoever can use a node's control socket can refuse a change there, or withdraw that node's proposal, which
     restarts its delay.
+  - >-
+    A node in a container cannot see the shell of an unlocked terminal, so a copy of that token works until it
+    expires.
+  - >-
+    Landlock keeps a coordinator from a node's files, but before Linux 6.2 it can still empty them. Outside a system
+    service's sandbox, it can change its user's programs.

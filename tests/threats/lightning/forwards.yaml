@@ -83,5 +83,5 @@ remains:
     If members exit with an uncertified commitment that settles a forward, only those that opened the exit know its
     preimage. The forward is lost unless an honest one of them reaches the others before the incoming HTLC expires.
   - >-
-    hold a forward, as a payee also can, and so delay a change of members for about 12 days. Two peers can hold all
-    8 places for forwards.
+    A hostile peer or payee can hold a forward, and so delay a change of members for about 12 days. Two peers can
+    hold all 8 places for forwards.

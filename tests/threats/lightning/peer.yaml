@@ -46,7 +46,8 @@ remains:
     of 50 sat/vB. At that rate the peer alone reaches 76,600 sat, with 30 HTLCs of its own. In a channel above
     766,000 sat, a higher rate lets it reach the whole cap alone.
   - >-
-    The payment then stays failed, and members that saw the preimage before its end refuse that invoice again.
+    If a peer takes an HTLC from a revoked commitment and is punished, the payment stays failed, and members that
+    saw the preimage before its end refuse that invoice again.
   - >-
     A hostile peer can keep a payment pending by failing an HTLC that it has taken on chain, until justice is 6
     blocks deep.
