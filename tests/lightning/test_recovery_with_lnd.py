@@ -43,8 +43,8 @@ def test_a_new_host_ends_a_payment_is_paid_an_old_invoice_and_closes(btcd, tmp_p
 
         asked = world.run("host", SPARE, "--wait", "0s")
         assert asked.facts["error"]["code"] == "channel-waiting" and "--this-node" in asked.talk
-        for owner in cluster.nodes[:2]:
-            cluster.run(owner, "channel", "host", SPARE, passphrase=True).need()
+        for owner, flags in zip(cluster.nodes[:2], (["--this-node"], []), strict=True):
+            cluster.run(owner, "channel", "host", SPARE, *flags, passphrase=True).need()
         host = world.run("host", SPARE).need()
         assert (host["host"], host["node_id"], host["lacking_books"]) == (SPARE, node_id, [])
         assert world.pay(held).need()["preimage"] == preimage.hex()

@@ -59,3 +59,12 @@ def test_no_address_is_left_out_without_a_word(tmp_path: Path, name: str, has_pa
 def test_the_example_partners_are_pointed_out(tmp_path: Path, name: str, warns: bool, capsys) -> None:
     assert run(["policy", "new", name, "--network", "signet", "--out", str(tmp_path / "new.yaml")]) == 0
     assert ("ann and bob" in capsys.readouterr().err) is warns
+
+
+def test_a_recovered_channel_members_policy_needs_no_addresses(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert run(["policy", "new", "channels", "--network", "regtest"]) == 0
+    assert "channels" in yaml.safe_load((tmp_path / "channels.yaml").read_text())
+    assert run(["policy", "test", "channels.yaml"]) == 0
