@@ -71,27 +71,16 @@ nav:
           - guides/webhooks.md
       - Operate:
           - guides/run-a-node.md
-          - guides/run-with-compose.md
           - guides/monitor.md
-          - guides/run-an-oracle.md
           - guides/survive-a-lost-server.md
-          - guides/replace-a-clients-key.md
-          - guides/keep-state-elsewhere.md
           - guides/audit-a-cluster.md
           - guides/upgrade.md
           - guides/troubleshooting.md
       - Recover:
           - guides/recover.md
-          - guides/stolen-device.md
-          - guides/lose-the-first-device.md
-          - guides/restore-a-device.md
-          - guides/reach-the-wallet.md
-          - guides/resume-a-client.md
-          - guides/all-devices-lost.md
-          - guides/a-restored-disk.md
-          - guides/move-to-a-new-wallet.md
-          - guides/leave-assent.md
           - guides/rescue-everything.md
+          - guides/restore-a-device.md
+          - guides/leave-assent.md
           - guides/recover-channels.md
   - Reference:
       - reference/README.md

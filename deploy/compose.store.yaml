@@ -1,4 +1,13 @@
-# Adds PostgreSQL to compose.yaml, as a state store for the client and the nodes: docs/guides/run-with-compose.md.
+# Adds PostgreSQL to compose.yaml, as a state store for the client and the nodes.
+# It survives the loss of a member's volume, but not of the host. To turn it on, also after an earlier set-up:
+#   STORE=1 ./compose-setup alice.json bob.json carol.json dave.json
+#   export COMPOSE_FILE=compose.yaml:compose.store.yaml
+#   docker compose up --detach --wait
+#   docker compose stop client
+#   docker compose run --rm client store use 'postgresql://client@store/assent?passfile=/data/pgpass&sslrootcert=/data/store.pem'
+#   docker compose start client
+# For a node, repeat the last three with its name in place of each `client`, and add `--only node` to `store use`.
+#
 # No container engine has run this file. Its script for the roles and its TLS are tested with a real PostgreSQL.
 services:
   store:

@@ -1,6 +1,28 @@
 # An enterprise 3-of-5 on one host: five nodes, a coordinator, and a client's wallet service with the HTTP API.
-# Run ./compose-setup once, and then `docker compose up --detach --wait`: docs/guides/run-with-compose.md.
+# Run ./compose-setup once, and then `docker compose up --detach --wait`: docs/guides/run-a-node.md.
 # compose.store.yaml adds PostgreSQL as a state store.
+#
+# Before the set-up, which activates the policies in configs/enterprise/ or in $POLICIES:
+# - For another network than regtest, change `network` in each policy and set NETWORK.
+# - base.yaml demands a signed intent with each payment. To do without, remove its `intents:` line and the test cases
+#   that expect a `policy-intent` tag.
+# The set-up leaves in secrets/ each member's unencrypted passphrase (keep these out of the volumes' backups),
+# roster.json for the approvers to accept, and api.pem, the API's self-signed certificate, valid for 825 days.
+#
+# Create the wallet, and approve it on all five nodes:
+#   docker compose exec -T client assent keygen --name vault --threshold 3 --timeout 5s --datadir /data --passphrase-fd 0 < secrets/client
+#   docker compose exec treasury assent pending --datadir /data
+#   docker compose exec -T treasury assent approve ID --datadir /data --passphrase-fd 0 < secrets/treasury
+# On each node, write the backup to /data with `assent backup show --out`, check it with `assent backup check`, and
+# fetch it with `docker compose cp`. Then choose a chain backend, create a token, and call the API:
+#   docker compose exec client assent chain use ssl://electrum.example:50002 --datadir /data
+#   docker compose exec -T client assent token create shop --scope read --datadir /data --passphrase-fd 0 < secrets/client
+#   echo "Authorization: Bearer $TOKEN" | curl --cacert secrets/api.pem -H @- https://localhost:8733/v1/wallets/vault/payments
+#
+# - The nodes have no route out of the host. For notifications, add `outside` to one node's `networks`.
+# - An approver on the host sets `coordinators: {coordinator: tcp://127.0.0.1:7711}` in config.yaml.
+# - `docker compose ps` shows each member's health. If one keeps restarting, read `docker compose logs`.
+# - The nodes have no anchors, so nothing detects a restored snapshot of the whole host.
 #
 # No container engine has run this file. Its commands, set-up and health checks are tested as plain processes.
 # Five containers on one host are one machine to a thief: whoever controls the host has every share and passphrase.

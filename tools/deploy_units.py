@@ -38,7 +38,7 @@ ProtectHome=yes
 #IPAddressAllow=192.0.2.7"""
 
 _ORACLE_ACCESS = f"""\
-# Run `assent oracle run` by hand once first (docs/guides/run-an-oracle.md). A Bitcoin Core cookie must be readable by
+# Run `assent oracle run` by hand once first (docs/guides/run-a-node.md). A Bitcoin Core cookie must be readable by
 # this user, and not under /home.
 ProtectHome=yes
 {port_lines([7714])}"""

@@ -246,5 +246,5 @@ def after_rejection(approvals: Approvals | None, *, is_proof: bool = False) -> s
     verb = "may still be able to" if approvals is None else "can still"
     return (
         f"others {verb} sign this {'text' if is_proof else 'payment'} without you; "
-        "to stop it, ask them to reject it too, or freeze the wallet (`assent pages stolen-device`)"
+        "to stop it, ask them to reject it too, or freeze the wallet (`assent pages rescue-everything`)"
     )

@@ -357,7 +357,7 @@ def _lines(facts: NodeStatus, proposals: Sequence[PayeeProposed] = (), upgraded:
 def _thawing(wallet: NodeWallet) -> str:
     if wallet.frozen_by_owner or wallet.frozen_by_rule:
         return f"once the danger is over, run `assent thaw --wallet {wallet.name}`"
-    return "that ends by itself; if coins are in danger, see `assent pages stolen-device`"
+    return "that ends by itself; if coins are in danger, see `assent pages rescue-everything`"
 
 
 def _proposal_line(proposal: PayeeProposed) -> str:

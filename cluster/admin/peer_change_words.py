@@ -30,7 +30,7 @@ def cancel_lines(change: ChangeShown) -> Iterator[str]:
         yield f"this device cannot cancel it, because the policy of {node} does not allow that"
         yield f"to stop it: cancel it on {one_line(' or '.join(change.cancellers))}"
         yield (
-            f"if {node} may be stolen: freeze the wallet and suspend {node} (`assent pages stolen-device`); "
+            f"if {node} may be stolen: freeze the wallet and suspend {node} (`assent pages rescue-everything`); "
             "this device's own policy does not change"
         )
         yield f"to let every node cancel in future: add {ANY_NODE} to `change.cancel` in the policy of {node}"

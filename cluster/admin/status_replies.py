@@ -118,9 +118,9 @@ class PeerShown(Struct, frozen=True, omit_defaults=True):
 
 
 _NEXT_STEPS = {
-    "rollback": "make the checks in `assent pages a-restored-disk`, and then run `assent quarantine end`",
+    "rollback": "follow `assent pages restore-a-device#end-a-quarantine`, and then run `assent quarantine end`",
     "rollback-unproven": "start and connect the other nodes, or end the wait with `assent quarantine end`",
-    "peer-rolled-back": "once its owner has followed `assent pages a-restored-disk`, run "
+    "peer-rolled-back": "once its owner has followed `assent pages restore-a-device#end-a-quarantine`, run "
     "`assent quarantine end --peer {name}` on each other node",
     "peer-two-lives": "erase all copies of it but one, and then run "
     "`assent quarantine end --peer {name}` on each other node",

@@ -208,7 +208,7 @@ def write_config(config: Config) -> bytes:
         ]
     if config.role == "node":
         lines += [
-            "# A file that detects a rollback of the records, best on another disk (docs/guides/a-restored-disk.md).",
+            "# A file that detects a rollback of the records, best on another disk (docs/guides/run-a-node.md).",
             f'anchor: "{quoted(config.anchor)}"' if config.anchor else "# anchor: /media/key/assent.anchor",
         ]
     return "\n".join([*lines, ""]).encode()

@@ -39,7 +39,7 @@ def read_oracle_keys(fields: Fields, *, has_chain: bool) -> tuple[bool, int | No
 
 def write_oracle_keys(oracle: bool, first: int | None, endpoints: Sequence[str]) -> list[str]:
     """Return the lines of config.yaml for those of the keys that are set."""
-    lines = ["# UTXO oracles (docs/guides/run-an-oracle.md)."]
+    lines = ["# UTXO oracles (docs/guides/run-a-node.md)."]
     lines += ["oracle: true"] if oracle else []
     lines += [] if first is None else [f"oracle_from: {first}"]
     return lines + (["oracles:", *(f'  - "{endpoint}"' for endpoint in endpoints)] if endpoints else [])

@@ -7,7 +7,7 @@ name: home
 network: regtest
 
 # The anchor file, best kept on another disk. It stores the log head at each commit, so the node can detect a rollback
-# of its own disk and start without its peers (docs/guides/a-restored-disk.md). `assent init --anchor` creates the file
+# of its own disk and start without its peers (docs/guides/run-a-node.md). `assent init --anchor` creates the file
 # and writes this line. If you add the line later, the file is written once enough peers have replied.
 anchor: /media/key/assent.anchor
 
@@ -16,7 +16,7 @@ anchor: /media/key/assent.anchor
 # (docs/guides/your-own-node.md). Without it, the node has no chain data.
 chain: 192.168.1.5:8333
 
-# Be a UTXO oracle: sign what the chain backend reports, for nodes that have none (docs/guides/run-an-oracle.md).
+# Be a UTXO oracle: sign what the chain backend reports, for nodes that have none (docs/guides/run-a-node.md).
 oracle: true
 # oracle_from: 960000           # the first block to attest; by default, one before the oldest wallet was made
 
@@ -38,7 +38,7 @@ socks: 127.0.0.1:9050
 open_requests: 1000
 
 # The state store, which keeps an encrypted copy of the record log (none by default). With the seed phrase it restores
-# policies, budgets, freezes and open requests after a disk failure (docs/guides/keep-state-elsewhere.md).
+# policies, budgets, freezes and open requests after a disk failure (docs/guides/survive-a-lost-server.md).
 state_store:
   kind: vss                     # a VSS server; or `postgres`; or `directory`, the default
   url: https://store.example/vss  # http:// is allowed only for this machine

@@ -33,7 +33,6 @@ ROOT = Path(__file__).resolve().parents[2]
 FILE = ROOT / "deploy" / "compose.yaml"
 SERVICES = PlainCompose(FILE).services
 SETUP = FILE.with_name("compose-setup").read_text()
-PAGE = (ROOT / "docs" / "guides" / "run-with-compose.md").read_text()
 NODES = sorted(file.stem for file in (ROOT / "configs" / "enterprise").iterdir() if file.stem != "base")
 CLIENT = shutil.which("docker-compose")
 
@@ -136,7 +135,7 @@ def test_the_optional_store_gives_each_member_its_own_login_over_tls(
         tls = server.server_file("tls.pem", key_file_of(overlay.services["store"]).read_bytes())
         for setting in reversed(overlay.services["store"]["command"][2::2]):
             server.configure(*setting.replace("/tmp/tls.pem", str(tls)).split("="))
-        [url] = re.findall(r"store use '(.*)'", PAGE)
+        [url] = re.findall(r"store use '(.*)'", FILE.with_name("compose.store.yaml").read_text())
         for name in (*NODES, "client"):
             passfile = Path(name, "pgpass")
             [line] = passfile.read_text().splitlines()

@@ -75,8 +75,8 @@ def test_the_memory_limit_fits_the_largest_key_derivation() -> None:
     beside_mib = 512  # the device's coordinator gets its seed from the node's process, and derives none
     wanted = [most_mib, most_mib, most_mib, most_mib + beside_mib]
     assert [settings(unit)["MemoryMax"] for unit in UNITS] == [[f"{mib}M"] for mib in wanted]
-    page = (DEPLOY.parent / "docs" / "guides" / "run-a-node.md").read_text(encoding="utf-8")
-    assert f"--memory {most_mib}m --memory-swap {most_mib}m" in page
+    container = (DEPLOY / "Containerfile").read_text(encoding="utf-8")
+    assert f"--memory {most_mib}m --memory-swap {most_mib}m" in container
 
 
 @pytest.mark.skipif(not ANALYZE, reason="this machine has no systemd-analyze")

@@ -96,7 +96,7 @@ def recover(owners):
     elsewhere = ("--datadir", str(owners.root / "from-backup"))
     owners("home", "recover --name home --yes --backup", str(owners.root / "backup.json"), *words, *elsewhere)
     owners("home", "token create shop --scope read", *elsewhere, fails="not-writer")
-    [line] = steps(PAGE, "Bring the lost server back", 1)
+    line, _, _ = steps("restore-a-device", "Restore from a state store", 3)
     assert "client" in owners("home", line, *words)["beside"]
     owners("home", "run --background")
 

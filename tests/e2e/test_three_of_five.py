@@ -11,7 +11,7 @@ import pytest
 from e2e.joined import ASKED, COMMON, OWN
 from losses.clock.sitecustomize import BEHIND_NS
 from losses.owners import DAY_S, HOUR_S, WAITS, Owners
-from losses.page import steps
+from losses.page import part, steps
 from losses.set_ups import SOLO, make
 from worlds.btcd import FAUCET, MINER, Btcd, program
 from worlds.started import RESCUE
@@ -20,7 +20,6 @@ from cluster.protocol.members.limit import LIMIT
 
 pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")
 
-PAGE = "replace-a-device"
 NEWCOMERS = ("office", "shop")
 HOLDERS = "wallet savings will be held by home, phone, spare, office, shop; any 3 of these 5"
 
@@ -50,7 +49,7 @@ def owners(tmp_path_factory, btcd: Btcd) -> Iterator[Owners]:
 
 def invite(owners: Owners) -> dict[str, str]:
     """Let both newcomers join, and return the words of the fingerprint by position."""
-    add, join = steps(PAGE, "From 2-of-3 to 3-of-5", 2)
+    add, join = steps("change-members", "From 2-of-3 to 3-of-5", 2)
     inviter, newcomers = owners.begins(add, "home", prompts=True), []
     while inviter.see(r"on purpose\? [^\n]*: |(?=assent join \S+\n)")[0]:
         inviter.type("n")  # asked about nodes whose first heartbeat is still to come
@@ -76,7 +75,7 @@ def invite(owners: Owners) -> dict[str, str]:
 
 
 def approve(owners: Owners, fingerprint: dict[str, str]) -> str:
-    at = owners.begins(steps(PAGE, "Approve a change", 1)[0], "phone", prompts=True)
+    at = owners.begins(part("replace-a-device", "3. Approve the change", 1)[0], "phone", prompts=True)
     for _ in range(2):
         at.type(fingerprint[at.see(r"Word (\d+) of the newcomer's fingerprint: ")[1]])
     at.answer("Approve this change.*: ", "y")

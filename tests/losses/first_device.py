@@ -1,4 +1,4 @@
-"""The stories of the page on losing the first device."""
+"""The stories in which the first device is lost."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from worlds.ports import free_port
 
 from cluster.protocol.members.limit import LIMIT
 
-PAGE = "lose-the-first-device"
+PAGE = "replace-a-device"
 STICK = "/media/stick/members.json"
 
 
 def restore_first_device(owners: Owners, lost: str) -> None:
-    line, use_chain, run, confirm_clock, balance = part(PAGE, "With its seed phrase", 5)
+    line, use_chain, run, confirm_clock, balance = part("restore-a-device", "Restore the first device", 5)
     backup = kept_backup(owners, lost)
     wipe(owners, lost)
     recover(owners, line, lost, backup)
@@ -91,7 +91,7 @@ def _invite(owners: Owners, backup: str) -> dict[str, str]:
 
 
 def _approve(owners: Owners, fingerprint: dict[str, str]) -> None:
-    connect, approve, export, take, *at_signer = part(PAGE, "2. Approve", 7)
+    connect, approve, export, take, *at_signer = part(PAGE, "2. Approve the successor", 7)
     host = owners.running[0]
     for name in (*owners.running[1:], *owners.treasurers):
         owners.types(connect, name)

@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from losses.clusters import BOARDS
 from losses.kinds import MINE, NODES, Kind
 from losses.operator import RESCUE, Operator
-from losses.page import policy, steps
+from losses.page import part, policy, steps
 
 from assent.demo.local_cluster import COORDINATOR
 
-BACK_UP, DISK, BURNED, STOLEN = "back-up", "restore-a-device", "all-devices-lost", "stolen-device"
+BACK_UP = "back-up"
+DISK = "restore-a-device"
 DEVICE = "Restore a client or an approver"
 CANNOT_BE_DRILLED = 6
 """How `assent drill` ends where somebody who is not a node signs in every quorum."""
@@ -36,7 +37,7 @@ def disk(desk: Operator, name: str) -> None:
     desk.follow(DISK, "2. Restore the node", name, phone=name)
     desk.follow(DISK, "3. Start it", "", "", "", "", name, name, "", phone=name)
     desk.settles()
-    [drill] = steps(DISK, "4. Check that it signs", 1)
+    [drill] = part(DISK, "4. Check that it signs", 1)
     desk.types(drill, desk.client, CANNOT_BE_DRILLED if desk.kind.cosigned else 0)
     desk.pays()
 
@@ -50,8 +51,8 @@ def node_for_good(desk: Operator, name: str) -> None:
         desk.pays()
         return
     left = next(one for one in desk.kind.members if one != name)
-    desk.follow(STOLEN, "1. Freeze the wallet", left)
-    desk.follow(STOLEN, "2. Suspend the device", left, phone=name)
+    desk.follow(RESCUE, "1. Freeze the wallet", left)
+    desk.follow(RESCUE, "2. Suspend the device", left, phone=name)
     desk.lists_coins()
     desk.follow(RESCUE, "Without a chain backend", desk.client, "")
     desk.answered()
@@ -115,7 +116,7 @@ def state_store(desk: Operator, name: str) -> None:
     desk.loses("store")
     desk.file("store").mkdir()
     desk.cluster.stop(name)
-    desk.follow("keep-state-elsewhere", "Replace a lost store", name, name)
+    desk.follow("survive-a-lost-server", "Replace a lost store", name, name)
     desk.starts(name)
     desk.pays()
 
@@ -124,7 +125,7 @@ def disk_beside_store(desk: Operator, name: str) -> None:
     """A node's disk, while its state is kept elsewhere too."""
     desk.keeps_state(name)
     desk.loses(name)
-    desk.follow("keep-state-elsewhere", "Recover a node from its store", "", name, name, "", "")
+    desk.follow(DISK, "Restore from a state store", "", name, name)
     desk.starts(name)
     desk.pays()
 
@@ -140,20 +141,20 @@ def newest_records(desk: Operator, name: str) -> None:
     shutil.copytree(copy, folder)
     desk.cluster.start(name)
     desk.waits(lambda: desk.heads(name)["quarantine"])
-    desk.follow("a-restored-disk", "1. Check the node's state", name, name)
-    desk.follow("a-restored-disk", "3. Otherwise, end the quarantine", name)
+    desk.follow(DISK, "1. Check the node's state", name, name)
+    desk.follow(DISK, "3. Otherwise, end the quarantine", name)
     desk.pays()
 
 
 def every_disk(desk: Operator, printed: str) -> None:
     """Everything but a print and one sheet of words for each node that must sign."""
     seed_phrases = desk.burns(printed)
-    recover, _ = steps(BURNED, "1. Restore a node from each", 2)
+    recover, _ = part(DISK, "1. Restore a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-    desk.file("rescue.yaml").write_text(policy(BURNED, "2. Write a rescue policy"))
+    desk.file("rescue.yaml").write_text(policy(DISK, "All devices are lost"))
     for name in seed_phrases:
-        start, give, insist = steps(BURNED, "3. Start the nodes", 3)
+        start, give, insist = part(DISK, "3. Start the nodes", 3)
         desk.types(start, name)
         desk.types(give, name)
         desk.types(insist, name, 0, NOTHING_TO_END)
@@ -165,10 +166,10 @@ def every_disk_but_no_words(desk: Operator, printed: str) -> None:
     """The same with the words of a coordinator and a client at hand: the wallet lives on."""
     seed_phrases = desk.burns(printed)
     desk.follow(DISK, "Restore a coordinator", "", COORDINATOR, COORDINATOR)
-    recover, _ = steps(BURNED, "1. Restore a node from each", 2)
+    recover, _ = part(DISK, "1. Restore a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-        *_, start, give, insist = steps(DISK, "3. Start it", 7)
+        *_, start, give, insist = part(DISK, "3. Start it", 7)
         desk.types(start, name)
         desk.types(give, name, phone=name)
         desk.types(insist, name, 0, NOTHING_TO_END)

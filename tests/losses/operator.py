@@ -15,7 +15,7 @@ from e2e.cosigner import Cosigner
 from e2e.tour import free_port
 from losses.coins import write_coins
 from losses.machines import Machines
-from losses.page import steps
+from losses.page import part, steps
 from pages.typed_commands import found
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -45,7 +45,7 @@ class Operator(Machines):
 
         A machine "" is for a command that the page has for another case. `called` says what the page's names are here.
         """
-        for line, machine in zip(steps(page, section, len(machines)), machines, strict=True):
+        for line, machine in zip(part(page, section, len(machines)), machines, strict=True):
             if machine:
                 self.types(line, machine, **called)
 
@@ -109,13 +109,13 @@ class Operator(Machines):
             export, _, sign, finish = steps("co-sign-with-bitcoin-core", "4. Pay", 4)
             self.cosigns(export, sign, finish, self.client, *people)
         else:
-            self.follow("move-to-a-new-wallet", "Pay the coins to another", "", "", "", "", self.client)
+            self.follow("replace-a-device", "Pay the coins to another", "", "", "", "", self.client)
             self.answered(*people)
         self.moved()
 
     def gathers(self, at: str) -> None:
         """The nodes that run send everything away without a coordinator."""
-        [ask] = steps(RESCUE, "1. Request the rescue", 1)
+        [ask] = steps(RESCUE, "3. Request the rescue", 1)
         self.types(ask, at, 2)
         assert "scantxoutset" in str(self.shown)
         self.lists_coins()
@@ -149,7 +149,7 @@ class Operator(Machines):
             look, say_yes, _ = steps("approve-as-a-person", "Review and reply", 3)
             self.waits(lambda look=look, person=person: self.types(look, person) or self.new())
             self.types(say_yes, person)
-        look, say_yes, _ = steps(RESCUE, "2. Approve on each node", 3)
+        look, say_yes, _ = steps(RESCUE, "4. Approve on each node", 3)
         asked = set[str]()
         while self.asking.poll() is None:
             for name in set(self.running) - asked:

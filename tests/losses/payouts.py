@@ -33,7 +33,7 @@ def pay_without_device(owners: Owners, lost: str) -> None:
 def replace_coordinator(owners: Owners, lost: str) -> None:
     owners.lose(lost)
     suspend(owners, lost)
-    replace, join, connect, approve, use_chain, take = steps(PAGE, "No coordinator is left", 6)
+    replace, join, connect, approve, use_chain, take = steps("replace-a-device", "No coordinator is left", 6)
     host, listen = owners.running[0], {"192.168.1.30:7711": f"127.0.0.1:{free_port()}"}
     inviter = owners.begins(replace, host, prompts=True, **listen)
     fingerprint, screen = introduce(owners, inviter, host, join, "new")
@@ -54,7 +54,7 @@ def replace_coordinator(owners: Owners, lost: str) -> None:
 def rescue_without_first_device(owners: Owners, lost: str) -> None:
     owners.lose(lost)
     stop, run, use_chain, rescue, look, agree = steps("rescue-everything", "Without a coordinator", 6)
-    *_, approve = steps("rescue-everything", "2. Approve on each node", 3)
+    *_, approve = steps("rescue-everything", "4. Approve on each node", 3)
     signers = owners.set_up.nodes[1:][: owners.set_up.threshold]
     endpoint = f"127.0.0.1:{free_port()}"
     owners.called |= {"office": signers[0], "192.168.1.10:7000": endpoint, "0.0.0.0:7000": endpoint}
@@ -99,7 +99,7 @@ def pay_with_successor(owners: Owners, lost: str) -> None:
 
 def pay_without_till(owners: Owners, lost: str) -> None:
     remove, approve = steps(PAGE, "Remove a member", 2)
-    _, _, add, _, join = steps(PAGE, "Add or replace a member", 5)
+    _, _, add, join = steps(PAGE, "Add a member", 4)
     host, [other] = owners.first, other_owners(owners)
     fingerprint, _ = introduce(owners, owners.begins(add, host, prompts=True, till2=lost), host, join, lost)
     approve_newcomer(owners, approve, other, fingerprint)

@@ -6,24 +6,25 @@ import re
 import shutil
 
 from losses.owners import Owners
-from losses.page import section, steps
-from pages.typed_commands import typed
+from losses.page import part, section, steps
+
+PAGE = "restore-a-device"
 
 
 def restore_device(owners: Owners, lost: str) -> None:
     """Restore a computer or an air-gapped signer, other than the first device."""
-    line = typed(section("restore-a-device", "2."))[0]
+    [line] = part(PAGE, "2. Restore the node", 1)
     backup = kept_backup(owners, lost)
     wipe(owners, lost)
     recover(owners, f"{line} --anchor {owners.root / 'anchor'}", lost, backup)
     if lost not in owners.air_gapped:
-        owners.types(typed(section("restore-a-device", "3."))[0], lost)
-        owners.types(re.findall(r"`assent (clock confirm)`", section("restore-a-device", "Limits"))[0], lost)
+        owners.types(part(PAGE, "3. Start it", 7)[0], lost)
+        owners.types(re.findall(r"`assent (clock confirm)`", section(PAGE, "What a restored node"))[0], lost)
         owners.running.append(lost)
 
 
 def restore_phone(owners: Owners, lost: str) -> None:
-    [show_link] = steps("on-a-phone", "Restore a phone", 1)
+    [show_link] = steps(PAGE, "Restore a phone", 1)
     owners.restore_phone(owners.types(show_link, owners.first)["link"], "")
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from e2e.joined import ASKED, COMMON, FRIEND, OWN
 from e2e.terminals import Terminal
 from losses.owners import DAY_S, HOUR_S, WAITS, Owners
-from losses.page import steps
+from losses.page import part, steps
 
 NEW_ADDRESS = FRIEND
 """An address that no policy names."""
@@ -21,7 +21,7 @@ NOT_RUNNING = 3
 
 def suspend(owners: Owners, lost: str) -> None:
     """Switch the spare on if it is needed, and suspend the lost device on each running node."""
-    switch_on, suspend = steps("replace-a-device", "Suspend a lost device", 2)
+    switch_on, suspend = part("replace-a-device", "1. Suspend the lost device", 2)
     if owners.set_up.name != "company" and lost != owners.spare:
         owners.types(switch_on, owners.spare)
         owners.running.append(owners.spare)
@@ -31,7 +31,7 @@ def suspend(owners: Owners, lost: str) -> None:
 
 def request_payment(owners: Owners) -> None:
     """Request that everything be paid to the new address, and have everybody approve who is asked."""
-    pay, approve, look, agree, _ = steps("move-to-a-new-wallet", "Pay the coins to another", 5)
+    pay, approve, look, agree, _ = steps("replace-a-device", "Pay the coins to another", 5)
     payment = owners.types(pay, owners.payer, WAITS, ADDRESS=NEW_ADDRESS)["payment"]
     shown = {"ID": payment["request_id"], "NUMBER": payment["number"]}
     for name in owners.treasurers[-2:]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from losses.first_device import replace_first_device
 from losses.owners import DAY_S, Owners
-from losses.page import steps
+from losses.page import part
 from losses.routines import (
     NEW_ADDRESS,
     SUCCESSOR,
@@ -62,8 +62,8 @@ def free_locked_shop(owners: Owners, lost: str) -> None:
 
 def propose_and_approve(owners: Owners, lost: str) -> None:
     """Invite the successor on a remaining node, and have as few others approve as the change needs."""
-    replace, join = steps(PAGE, "Invite the new device", 2)
-    [approve] = steps(PAGE, "Approve a change", 1)
+    replace, join = part(PAGE, "2. Invite the new device", 2)
+    [approve] = part(PAGE, "3. Approve the change", 1)
     host, replace = owners.running[0], replace.replace("phone", lost)
     if lost == owners.spare or "spare" not in owners.set_up.nodes:
         replace = replace.removesuffix(" --spare spare")

@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 from e2e.joined import FRIEND, QUICK, Devices
-from losses.page import section, steps
+from losses.page import part, section, steps
 from worlds.ports import free_port
 
 from assent.node import Node
@@ -20,7 +20,7 @@ def test_the_first_device_keeps_its_test_coins(tmp_path: Path) -> None:
     page = section("recover", "You forgot a passphrase")
     away, back = (line.removeprefix("    $ ") for line in page.splitlines() if line.startswith("    $ mv "))
     stop, regtest = steps("recover", "You forgot a passphrase", 2)
-    run, roster, show, set_policy, *_ = steps("restore-a-device", "3. Start it", 7)
+    run, roster, show, set_policy, *_ = part("restore-a-device", "3. Start it", 7)
     backup, port = "assent-old/regtest/backup/savings.json", str(free_port())
     assert f"`~/{backup}`" in page
 

@@ -99,7 +99,9 @@ def test_the_phone_keeps_its_own_limits_and_then_pays_through_the_pinned_listene
         owners.until(has_signed, "the old phone signs the change")
         await_admission(owners, new)
         owners.until(lambda: _is_only_signer_awaited(owners, new), "the app has its share")
-        *_, export, take, signer_takes, signer_answers, signer_exports = part(PAGE, "2. Approve", 7)
+        *_, export, take, signer_takes, signer_answers, signer_exports = part(
+            PAGE, "2. Approve the successor", 7
+        )
         owners.called[STICK] = str(tmp_path / "members.json")
         owners.types(export, home)
         _at_signer(owners, signer_takes, signer_answers, signer_exports)

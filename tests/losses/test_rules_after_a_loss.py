@@ -10,9 +10,9 @@ from collections.abc import Callable
 
 import pytest
 from losses.approvers import Table, fewer, who_must_approve
-from losses.first_device import PAGE, STICK, replace_first_device, restore_first_device
+from losses.first_device import STICK, replace_first_device, restore_first_device
 from losses.owners import DAY_S, HOUR_S, Owners, opened
-from losses.page import GUIDES
+from losses.page import section
 from losses.restoring import recover, restore_device, restore_phone, wipe
 from losses.routines import NEW_ADDRESS, await_question, pay_largest_without_signer
 from losses.set_ups import COMPANY, COUPLE, READY, SOLO_IN_HAND, TIERS_IN_HAND, Made, SetUp
@@ -45,6 +45,10 @@ CELLS = [
     ),
 ]
 MOST_COMMANDS = {restore_first_device: 5, replace_first_device: 10}
+SECTIONS = {
+    restore_first_device: ("restore-a-device", "Restore the first device"),
+    replace_first_device: ("replace-a-device", "Replace the first device"),
+}
 
 
 @pytest.mark.parametrize(
@@ -65,7 +69,7 @@ def test_a_loss_leaves_the_approvals_as_they_were(
         owners.typed.clear()
         story(owners, lost)
         if story in MOST_COMMANDS:
-            check_count(owners, MOST_COMMANDS[story])
+            check_count(owners, SECTIONS[story], MOST_COMMANDS[story])
         assert not fewer(before, who_must_approve(owners))
         refill(owners, before)
         if (set_up, lost) == (TIERS_IN_HAND, "home"):
@@ -106,12 +110,12 @@ def approvers_of_a_large_payment(set_up: SetUp) -> set[frozenset[str]]:
     return with_third if set_up.name == "tiers" else {*with_third, frozenset((first, second))}
 
 
-def check_count(owners: Owners, most: int) -> None:
-    """Check that only the page's commands were typed, and count all but those that carry a file.
+def check_count(owners: Owners, place: tuple[str, str], most: int) -> None:
+    """Check that only the section's commands were typed, and count all but those that carry a file.
 
     A company has an owner for each device, so there each one's commands are counted.
     """
-    page = typed((GUIDES / f"{PAGE}.md").read_text())
+    page = typed(section(*place))
     assert all(any(line.startswith(own) for own in page) for line, _ in owners.typed), owners.typed
     devices = [at for line, at in owners.typed if STICK not in line and at not in owners.air_gapped]
     print(f"{len(devices)} commands")

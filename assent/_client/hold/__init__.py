@@ -1,1 +1,7 @@
-"""Shows what a held client has missed, and lets its owner end the hold."""
+"""Shows what a held client has missed, and lets its owner end the hold.
+
+An old copy goes unnoticed if it has missed only addresses, channel payments, or revocations that no coordinator got.
+So does a missed payment that is unconfirmed or has no change, if no coordinator or node lists its request, and for a
+week after a change of members the client may not recognise its own spend. Another client's spend can hold this one
+needlessly if other software built its PSBT. The list does not show withdrawals that are older than 7 days.
+"""

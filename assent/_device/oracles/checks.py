@@ -49,7 +49,7 @@ def _check_own(status: NodeStatus, oracle: OwnOracle) -> Iterator[Problem]:
         yield Reminder(
             ProblemCode.OWN_ORACLE_NOT_ATTESTING,
             f"this oracle signs coin statements, but attests no blocks: {oracle.attests}",
-            "only policies with `use: filters` need that; see `assent pages run-an-oracle`",
+            "only policies with `use: filters` need that; see `assent pages run-a-node#run-an-oracle`",
         )
 
 

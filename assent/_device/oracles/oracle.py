@@ -205,7 +205,7 @@ def standalone_problems(datadir: DataDir) -> list[Problem]:
         ]
     text, do = (
         f"the oracle signs nothing: {one_line(silent)}",
-        "see `assent pages run-an-oracle#when-an-oracle-is-silent`",
+        "see `assent pages run-a-node#run-an-oracle`",
     )
     return [Problem(ProblemCode.OWN_ORACLE_SILENT, text, do)] if silent else []
 

@@ -12,8 +12,8 @@ from cluster.process.control_socket import process_at
 __all__ = ["OPEN_THE_PORT", "app_failure"]
 
 OPEN_THE_PORT = (
-    "stop what uses that port, or allow it in the system service (`assent pages upgrade`), or choose another with "
-    "`assent phone setup`; the coordinator keeps trying"
+    "stop what uses that port, or allow it in the system service (`assent pages run-a-node`), or choose another "
+    "with `assent phone setup`; the coordinator keeps trying"
 )
 
 

@@ -1,6 +1,9 @@
 """A client that takes a new key in its own data directory, alone or together with the node beside it.
 
-Each step can be repeated. docs/guides/replace-a-clients-key.md has the reasons.
+Each step can be repeated. Every standby has the client's seed, so losing one of them calls for a new key.
+A thief can forge any record in the store, with any date. After a theft the client therefore keeps only the log that
+this computer had before it first downloaded the store's after the last safe time. A transaction that was signed for
+the thief stays valid until one of its coins is spent.
 """
 
 from __future__ import annotations

@@ -124,7 +124,7 @@ def _records_up_to(datadir: DataDir, head: Head) -> Iterator[Iterator[Record]]:
                 return
     raise StateError(
         "this computer has no copy of the client's log from before that time; use one that has, or restore "
-        "an older backup of the store, as `assent pages replace-a-clients-key` says",
+        "an older backup of the store, as `assent pages change-members#replace-a-clients-key` says",
         code="no-trusted-log",
     )
 

@@ -25,7 +25,8 @@ def acknowledge(call: Call, *, yes: bool) -> None:
     """Acknowledge the current epoch at a node that has acknowledged a rival. This always needs the passphrase.
 
     Two changes that are made at the same time can cause that. Payments and further changes go on meanwhile, but no
-    epoch becomes final. First check that `assent member list` shows the same epoch id on every node.
+    epoch becomes final. First check that `assent member list` shows the same epoch id on every node, including any
+    that either change adds. If a node may be stolen, remove it first, since its thief could make the rival final.
 
     \b
     Examples:

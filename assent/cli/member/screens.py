@@ -147,7 +147,7 @@ def show_review(output: Output, review: Review) -> None:
         output.talk(
             f"warning: this removes {name} WITHOUT its history, keys and tokens, unless its writer has asked for it "
             f"with `assent member replace {name} --new-words`. To keep them, stop here and run that first "
-            "(`assent pages replace-a-clients-key`)",
+            "(`assent pages change-members#replace-a-clients-key`)",
             Level.WARNING,
         )
 

@@ -38,7 +38,8 @@ def answer_theft(call: Call, voter: Voter, names: Sequence[str]) -> None:
             Level.WARNING,
         )
     call.output.talk(
-        "If the device had a standby, or a client with its own seed phrase, see `assent pages replace-a-clients-key`."
+        "If the device had a standby, or a client with its own seed phrase, "
+        "see `assent pages change-members#replace-a-clients-key`."
     )
     advice = f"run `assent member suspend {' '.join(names)}` on every node now"
     call.output.talk(

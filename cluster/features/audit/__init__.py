@@ -4,6 +4,12 @@ transcripts.
 The package does no I/O and takes no part in signing: it takes `ChainFile` and `SpokenFile` values and returns a
 `Report`. It trusts no machine's claims: a message must have a valid signature, a wallet must be acknowledged by
 all its members, and stored signatures must finalise their transaction.
+
+It cannot check delays, cooldowns, rejections, the expiry of approvals, a channel wallet's tiers, or conditions on the
+time, the chain or the requester. No record names the tier that decided, so a signature need only fit some tier.
+An owner's approval, a grant and a first policy are that node's own word. A node dates its own spends and signs its own
+clock readings, which other machines' records only bound. Whoever has a machine's disk can rewrite its newest records
+until another machine has recorded their hash. Each file is trusted to come from the machine of its `public.json`.
 """
 
 from cluster.features.audit.record_logs import ChainFile, Row

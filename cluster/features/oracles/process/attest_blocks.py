@@ -20,7 +20,7 @@ _BACK_BLOCKS = 6
 
 _PREVIOUS_HASH, _MERKLE_ROOT = slice(4, 36), slice(36, 68)
 
-_LATER = "name an unpruned backend, or set a later first block (docs/guides/run-an-oracle.md)"
+_LATER = "name an unpruned backend, or set a later first block (docs/guides/run-a-node.md)"
 
 
 def choose_first(
