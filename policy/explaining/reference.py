@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import groupby
 
-from policy.explaining.channels import channel_reference
+from policy.explaining.channel_rules import AT_THE_VERDICT, FOR_CLAIMS, IN_THE_LOG
 from policy.explaining.reference_text import (
     ACTIONS,
     BAD_DAYS,
     CASES,
+    CHANNEL_USE,
+    CHANNELS,
     EXAMPLE,
     HEAD,
     JUDGEMENT,
@@ -22,13 +24,14 @@ from policy.explaining.reference_text import (
     UNITS,
 )
 from policy.judging.condition import LIMITS, Condition
-from policy.judging.registry import TAGS, Tag
+from policy.judging.registry import TAGS
 from policy.judging.when_amounts import AMOUNTS
 from policy.judging.when_coins import COINS
 from policy.judging.when_paying import PAYING
 from policy.judging.when_people import PEOPLE
 from policy.judging.when_times import TIMES
 from policy.judging.when_ways import WAYS
+from policy.profile.channels import ChannelRule
 from policy.profile.profile import SCHEMA
 from policy.profile.setting import SETTINGS, Setting
 from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, VSIZE
@@ -37,12 +40,15 @@ _KEYS = (
     ("`schema`", f"the version of the language: {SCHEMA}"),
     ("`name`", "the profile's name: lower-case letters, digits, `-` and `_`"),
     ("`network`", "mainnet, testnet4, signet or regtest; an address of another network is an error"),
-    ("`extends`", "the name of a base profile, which this one can only tighten; see below"),
+    ("`extends`", "the name of a base profile, which this one [can only tighten](#extending-a-profile)"),
     (
         "`zone`",
         "the time zone for days, hours, dates and calendar windows, such as `Europe/Berlin` or `UTC`",
     ),
-    ("`evil_nodes`", "the number of malicious nodes that the wallet's limits must withstand; see below"),
+    (
+        "`evil_nodes`",
+        "the number of malicious nodes that [budgets must withstand](#the-wallets-limit-and-this-nodes-part)",
+    ),
     ("`receive_only`", "`true` refuses every spend"),
     (
         "`leaves`",
@@ -50,22 +56,22 @@ _KEYS = (
     ),
     ("`lists`", "named lists of destinations, such as `friends: [ADDRESS, own]`"),
     ("`coins`", "named lists of coins; those in `frozen` are never spent"),
-    ("`baseline`", "stricter values for the baseline rules, which apply to every spend"),
+    ("`baseline`", "stricter [settings](#settings) for the checks that every transaction must pass"),
     (
         "`limits`",
         "limits on every spend; `amount` and `velocity` are required, and may be `unlimited`",
     ),
     (
         "`limits.velocity`",
-        "windows, such as `- {window: 24h, sum: 1btc, count: 5}`, or `unlimited`; see below",
+        "budgets as [windows](#windows), such as `- {window: 24h, sum: 1btc, count: 5}`",
     ),
-    ("`limits.swaps`", "enables Lightning invoices, within four limits; see below"),
-    ("`intents`", "`required`, or `{from: [DEVICE, ...]}`: every spend needs a signed intent; see below"),
+    ("`limits.swaps`", "enables paying [Lightning invoices](#lightning-invoices) by swaps"),
+    ("`intents`", "`required`, or `{from: [DEVICE, ...]}`: every spend needs a signed [intent](#intents)"),
     ("`deny`", "a list of rules, each of which can only refuse"),
     ("`tiers`", "an ordered list of rules; the first match decides"),
     (
         "`rescue`",
-        "`{to: ADDRESS, fee: 500_000sat}`: where all funds may go even while the wallet is frozen; see below",
+        "`{to: ADDRESS, fee: 500_000sat}`: where all funds may go [in an emergency](#freezes-and-rescues)",
     ),
     (
         "`freeze`",
@@ -166,7 +172,7 @@ _CHANGE = (
     ),
     (
         "`payees`",
-        "a list to which [one proposal](../guides/allow-a-payee.md) adds a payee on all nodes, after these consents "
+        "a list to which [one proposal](../guides/write-a-policy.md) adds a payee on all nodes, after these consents "
         "and the cooldown; the owner must consent too, unless two of those who must agree have; only the `pays_only` "
         "of tiers may use the list, and a base must have this key too",
     ),
@@ -187,19 +193,31 @@ _CONDITIONS = (
 )
 """The groups of conditions, each with its heading."""
 
-_SOURCES = {
-    "the transaction": "transaction",
-    "the transaction and this node's own derivation of the wallet's scripts": "scripts",
-    "this node's own chain backend, or the profile's oracles": "chain",
-    "this node's record of what it signed, and its policy clock": "bookings",
-    "the policy clock, in the profile's time zone": "clock",
-    "the invoice, and this node's own derivation of the swap output": "swap",
-    "a message signed by a client in the roster, and this node's record of what it signed": "intent",
-    "the grants that this node's owner signed, and this node's record of what it signed": "grants",
-    "the approvers' signed replies to this spend": "approvers",
-    "the owner's approval of this PSBT, or rejection of this spend id": "owner",
-}
-"""A short name for each source of facts that many rules share."""
+_ONLY_NAMED = {"baseline", "intents", "swaps"}
+"""The groups of tags that an honest client rarely meets. The page leaves their rules to `assent policy explain`."""
+
+_CHANNELS = (
+    ("dealers", "the roster names of the devices that may deal books, each with the most that its channels may hold",
+     "required: `{laptop: 0.5btc}`"),
+    ("book_bits", "the largest book, 9 to 24; a member stores up to 2^bits commitments for its channel", ""),
+    ("max", "the most for one channel, whoever funds it", "required: `0.16btc`"),
+    ("total", "the most for all channels together, whoever funds them", "none, which on mainnet allows no channel"),
+    ("funding", "the budget for the channels that we fund", "required: `{window: 7d, sum: 0.5btc}`"),
+    ("accept", "the channels that peers may open: `{from: anyone, min: 100_000sat, count: 9, window: 7d}`; `from` can "
+     "list `node:KEY` instead", "nobody"),
+    ("peer_delay", "the fewest blocks that the peer's coins wait after its forced close, up to 2,016", ""),
+    ("our_delay", "the most blocks that our coins wait after our forced close", ""),
+    ("reserve", "the most that a peer may make us keep in a channel", ""),
+    ("commitment_rate", "the highest fee rate at which a channel opens or pays, up to `100sat/vB`", ""),
+    ("exit_rate", "the fee rate at which the wallet's coins must be able to pay every forced close", ""),
+    ("close_fee", "the most that we pay for a mutual close", ""),
+    ("opened_by", "the clients that may open channels", ""),
+    ("closed_by", "the clients that may close channels, also by force", ""),
+    ("payments", "`{fee: 10sat, fee_share: 3%, blocks: 2016}`: a payment's fee cap is at most `fee` plus `fee_share` "
+     "of its amount, and its HTLCs expire within `blocks`", ""),
+    ("forward", "lets peers [forward payments](#forwards-and-loop-outs) between listed channels", "off"),
+    ("loop_out", "lets clients [loop out](#forwards-and-loop-outs) without an approval", "off"),
+)  # fmt: skip
 
 
 def reference() -> str:
@@ -224,8 +242,8 @@ def reference() -> str:
         "### Quorum requirements\n\n",
         _table(("in `quorum`", "meaning"), _QUORUM),
         "## Conditions\n\nConditions marked * may also appear in a tier's `limits`.\n",
-        "A reason cites a condition's tag if that condition keeps a tier from matching, or is a violated limit.\n",
-        "`policy/judging/conditions.py` has their code, and their facts come from [these sources](#sources).\n\n",
+        "Those on the balance, confirmations and blocks need a chain backend or [oracles](#oracles).\n"
+        "A refusal cites a condition's tag if that condition kept a tier from matching, or is a violated limit.\n\n",
         *_conditions(),
         PLACES,
         "## Settings\n\nBaseline settings can only be made stricter than their defaults.\n"
@@ -234,19 +252,20 @@ def reference() -> str:
         LATER,
         ORACLES,
         SWAPS,
-        *channel_reference(),
+        CHANNELS,
+        _table(("in `channels`", "meaning", "default"), _channel_keys()),
+        CHANNEL_USE,
         BAD_DAYS,
         _table(("in `rescue`", "meaning"), _RESCUE),
         PROOFS,
         "## Changing a profile\n\nA tighter profile applies at once.\n"
-        "A looser one must satisfy the active profile's `change` section.\n\n",
+        "Any other change is a loosening, and must satisfy the active profile's `change` section.\n\n",
         _table(("in `change`", "meaning"), _CHANGE),
         CASES,
-        "## Tags\n\nEach reason cites one of these tags, or that of a [condition](#conditions).\n",
+        "## Tags\n\nEach refusal cites one of these tags, or that of a [condition](#conditions).\n",
+        "`assent policy explain TAG` describes any tag, and `assent explain ID` says what would change a verdict.\n",
         "Other parties learn only the tag, never the text.\n\n",
         *_tags(),
-        "## Sources\n\nThe tables of conditions and tags name these sources of facts by one word.\n\n",
-        _table(("source", "meaning"), ((name, source) for source, name in _SOURCES.items())),
     ]
     return "".join(parts).rstrip("\n") + "\n"
 
@@ -259,19 +278,12 @@ def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
 def _conditions() -> Iterable[str]:
     for title, conditions in _CONDITIONS:
         yield f"### {title}\n\n"
-        yield _table(("key", "holds when", "example", "source", "tag"), map(_condition, conditions))
+        yield _table(("key", "holds when", "example", "tag"), map(_condition, conditions))
 
 
 def _condition(condition: Condition) -> tuple[str, ...]:
     star = " *" if LIMITS in condition.places else ""
-    source = _SOURCES.get(condition.source, condition.source)
-    return (
-        f"`{condition.key}`{star}",
-        condition.meaning,
-        f"`{condition.example}`",
-        source,
-        f"`{condition.tag}`",
-    )
+    return (f"`{condition.key}`{star}", condition.meaning, f"`{condition.example}`", f"`{condition.tag}`")
 
 
 def _setting(setting: Setting[int]) -> tuple[str, ...]:
@@ -279,30 +291,25 @@ def _setting(setting: Setting[int]) -> tuple[str, ...]:
     return (f"`{setting.key}`", setting.meaning, default, setting.stricter.value)
 
 
+def _channel_keys() -> Iterable[tuple[str, ...]]:
+    defaults = ChannelRule((), 0, 0, 0).words()
+    return ((f"`{key}`", meaning, default or defaults[key]) for key, meaning, default in _CHANNELS)
+
+
 def _tags() -> Iterable[str]:
     for group, tags in groupby((tag for tag in TAGS if tag.group != "conditions"), key=lambda tag: tag.group):
         yield f"### Tags: {group}\n\n"
-        yield _table(("tag", "rule", "keys", "source", "code"), (_tag(tag) for tag in tags))
-
-
-_CODE = {
-    "people": "judging/deciding",
-    "wait": "judging/deciding",
-    "grants": "judging/granting",
-    "quorum": "quorum",
-    "rejections": "judging/role_waits",
-    "view of the chain": "judging/uncertain",
-}
-"""The module that assigns the tags of each group, for tags without their own rule function."""
-
-
-def _tag(tag: Tag) -> tuple[str, ...]:
-    keys = [*(setting.key for setting in tag.settings), *tag.keys]
-    code = f"`policy/{_CODE.get(tag.group, 'judging/layer')}.py`"
-    if tag.check is not None:
-        code = f"`{tag.check.__module__.replace('.', '/')}.py` {getattr(tag.check, '__name__', '')}"
-    source = _SOURCES.get(tag.source, tag.source)
-    return (f"`{tag.name}`", tag.checks, ", ".join(f"`{key}`" for key in keys) or "nothing", source, code)
+        if group in _ONLY_NAMED:
+            yield ", ".join(f"`{tag.name}`" for tag in tags) + ".\n\n"
+        else:
+            yield "".join(f"- `{tag.name}`: {tag.checks}\n" for tag in tags) + "\n"
+    yield "### Tags: channels\n\nFor these, `assent policy explain TAG` also says what to do.\n\n"
+    for checked, rules in (
+        ("when a member judges a request", AT_THE_VERDICT),
+        ("on each update of a channel", IN_THE_LOG),
+        ("when coins are claimed on chain", FOR_CLAIMS),
+    ):
+        yield f"Checked {checked}:\n{', '.join(f'`{tag}`' for tag in rules)}.\n\n"
 
 
 if __name__ == "__main__":

@@ -34,9 +34,12 @@ tiers:                           # the first match decides
 """A complete example profile. A test parses it."""
 
 HEAD = """\
-Each node has one profile, a YAML file that says which spends the node approves.
-A node judges on its own, using only facts that it can verify, and reports all its reasons.
-`configs/` has examples of every feature, and `docs/guides/` has recipes for common goals.
+This page lists every key of a node's policy, with its values, defaults and refusal tags.
+For recipes, start with [Write a policy](../guides/write-a-policy.md).
+
+A policy is written in a YAML file, called a profile.
+Each node has its own, and judges every spend by itself, using only facts that it can verify.
+A change that allows more is called a loosening, and [takes effect only after a delay](#changing-a-profile).
 
 """
 
@@ -73,9 +76,8 @@ Every failure and every missing fact fails closed.
 
 UNITS = """\
 The only other values are `true`, `false` and strings.
-Floats, `yes` and `no`, and YAML anchors, aliases and tags are rejected.
 To lift a limit, write `unlimited`.
-An unknown key is an error, which names the line and the closest valid key.
+An unknown key is an error.
 
 """
 
@@ -108,9 +110,9 @@ PLACES = """\
 
 - an address of the profile's network, also as a `bitcoin:` URI, or `script:HEX` for an output script;
 - the name of a list under `lists:`, which may contain addresses, scripts, descriptors, `own` and earlier lists;
-- `file:staff.csv`: [the payees in a file](../guides/allow-a-payee.md#keep-many-payees-in-a-file) next to the profile;
+- `file:staff.csv`: [the payees in a file](../guides/write-a-policy.md) next to the profile;
 - `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
-- `wallet:hot`: [another of your wallets](../guides/allow-a-payee.md#allow-one-of-your-wallets) below index 1,000,
+- `wallet:hot`: [another of your wallets](../guides/write-a-policy.md) below index 1,000,
   which the node stores as `wallet:hot#ID`; `rescue.to` cannot name one;
 - `own`: this wallet below index 1,000, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the BOLT 11 invoices of this Lightning node; `invoices`: all invoices, unless a list has that name;
@@ -137,7 +139,6 @@ A file with `extends: NAME` adds to the base profile NAME, and can only tighten 
 Both judge each spend independently, the stricter outcome wins, and their quorum requirements add up.
 The extending file may omit anything that the base sets, including tiers and limits, and may use its lists and coins.
 It inherits `zone` and `evil_nodes` unless it sets them.
-A reason from the base starts with the base's name, because its line number refers to that file.
 
 ## Intents
 
@@ -149,15 +150,16 @@ It is valid for one spend: two spends under one intent share that coin, so they 
 ## The wallet's limit and this node's part
 
 A limit under `velocity` applies to the whole wallet, but each node counts only what it signed itself.
-If *f* of the *n* nodes are malicious, rotating quorums of *t* can spend (n-f)/(t-f) times what one honest node allows.
-So each node enforces its part, `floor(limit * (t-f) / (n-f))`: half of the limit in a 2-of-3 or a 3-of-5.
+A thief could ask different signers in turn, so each node enforces only its part of the limit.
+**That part is half of the limit in a 2-of-3 or a 3-of-5.**
+In a t-of-n wallet with *f* malicious nodes, it is `floor(limit * (t-f) / (n-f))`.
 
 `evil_nodes` is *f*.
 The default is 1 with three or more nodes, and 0 otherwise.
 It is capped at t-1, because t malicious nodes can sign anything.
 The wallet's limit holds only if no honest node has a higher one.
 `assent policy lint` checks all their profiles together.
-A single payment above a node's part is always refused, and the reason says that waiting does not help.
+A single payment above a node's part is always refused.
 
 ## Windows
 
@@ -167,28 +169,23 @@ It limits one or more of `sum`, `count`, `fees` and `recipients`.
 They are counted for the whole wallet, or `per: recipient`, or `per: initiator` (the requesting client),
 or `per: kind` (transactions apart from [payments through channels](#payments-through-channels)).
 
-Windows use the policy clock.
-It never runs backwards, and never gets more than two minutes in total ahead of the machine's monotonic clock.
-After a restart or a jump of the wall clock, it resumes from its last value until peers' clocks agree or the owner
-confirms the time.
+After a restart or a jump of the machine's clock, a window does not move on until the other nodes' clocks agree,
+or the owner runs `assent clock confirm`.
 
 A signed spend counts once, fee included, and a timeout never returns its budget.
 Of spends that share a coin only the largest counts, because only one can confirm.
 After a recovery, every window counts as full until its length has passed.
-`velocity: unlimited` stays unlimited on a recovered node.
 
-A window under a tier's `when` may say `counts: unasked`, so that approved payments leave it alone.
-It then leaves out each spend for which this node's deciding tier asked the owner or approvers, and got their approval.
-It still counts:
+With `counts: unasked`, a window under a tier's `when` leaves out the spends that people approved when this node asked.
+It still counts these:
 
 - a spend under a grant, after only a delay, or approved from an unlocked terminal;
 - a spend under a tier that has a window of its own, so that two budgets never add up;
-- a rescue, a refund, and a fee bump that nobody was asked about (in full);
-- whatever was signed before the key was written.
+- a rescue, a refund, and a fee bump that nobody was asked about;
+- whatever was signed before you added the key, which is a loosening.
 
-With a base, every file that has such a window must have asked.
-Writing the key is a loosening.
 In a test case, `asked: true` marks an entry of `spent` as approved.
+With `extends`, every file that has such a window must have asked.
 
 """
 
@@ -216,30 +213,23 @@ chain:
 | `{key: KEY, signs: each-block}` | with filters: this oracle's word is fresh for 2 hours instead of 10 minutes |
 
 A node with a working backend of its own uses that instead.
-Adding, changing or removing the section is delayed like a loosening; renaming an oracle is no change.
+Adding, changing or removing the section is a loosening.
 An extending file inherits the section and cannot name other oracles.
-If only the extending file has one, the base's rules get no facts from it.
 
 ### Without a fresh view
 
-The verdict then carries one of the [four tags](#tags-view-of-the-chain) `policy-chain-*`.
+While too few oracles answer, the verdict carries one of the [tags](#tags-view-of-the-chain) `policy-chain-*`.
 
-- A spend that does not depend on the chain is judged as usual, and so is a refusal that no fact could change.
-- A spend that only the missing facts would refuse **waits**.
-  Nobody is asked, no delay starts, and nothing freezes.
-  Every swap waits, and so does every spend under `amount.share`, `amount.keep` or `pace.min_blocks`.
+- A spend that does not depend on the chain is judged as usual.
+- A spend that only the missing facts would refuse **waits**, and nobody is asked.
+  That includes every swap, and every spend under `amount.share`, `amount.keep` or `pace.min_blocks`.
 - An undecidable tier's `ask`, `wait` and `quorum` apply, so the owner can approve a payment while oracles are away.
-  For the few seconds in which the oracles' first answers are expected, such a spend waits.
-  If it is approved or its delay starts, a tier with `notify` tells the owner that it "may have matched".
-- A [rescue](#freezes-and-rescues) never waits.
-  Deny rules with a condition on the chain do not apply to it.
+- A [rescue](#freezes-and-rescues) never waits, and deny rules with a condition on the chain do not apply to it.
 
 ### With filters
 
-Deposits can be hidden, so the balance is a lower bound.
-A condition is decided only if every higher balance agrees.
-`balance_share_up_to` and `keeps` are true or undecidable, and `balance_share_above` is false or undecidable.
-What they leave undecidable fails closed, and does not wait.
+With filters, deposits can be hidden from the node, so it knows only that the balance is at least some amount.
+A condition that a higher balance would change is undecidable, and fails closed without waiting.
 The same holds with statements if fewer than `need` of them state the same balance.
 
 ### On an air-gapped signer
@@ -253,7 +243,7 @@ The statements come in the bundle, and on mainnet their tip is at most 4 hours o
 SWAPS = """\
 ## Lightning invoices
 
-An output that is [proven to be a swap](../internals/swaps.md) counts as a payment to the node that signed the invoice.
+A [swap](../guides/pay-an-invoice.md) counts as a payment to the Lightning node that signed the invoice.
 Amount limits, budgets, grants and intents count the full locked amount, and a refund does not restore them.
 `listed_for` requires that the node itself is in a list.
 Without `limits.swaps`, every swap is refused; an extending file can only lower its values.
@@ -265,20 +255,11 @@ Without `limits.swaps`, every swap is refused; an extending file can only lower 
 | `timeout` | the time until a refund is possible, at ten minutes a block; 1,008 blocks are `7d` | `14d` |
 | `open` | the number of swaps of one wallet that are open at once | `3` |
 
-Without a chain backend or oracles, a node estimates the height from its clock and a checkpoint of 2026-02-25.
-The checkpoint is block 938,343, and on signet block 293,175.
-The estimate allows blocks to be 3 % faster or slower, which widens `timeout` by 11 days for each year since then.
-On testnet4 there is no checkpoint, so the node refuses; on regtest it trusts the height in the request.
+Without a chain backend or oracles, a node estimates the block height from its clock, and on testnet4 it refuses.
+The estimate's margin widens `timeout` by 11 days for each year since February 2026.
 
-A swap is **open** at a node once the node has signed the lockup or has seen it signed.
-It ends when a later proof reveals its preimage, as the client's proofs do, or when its refund height is certainly
-reached.
-Nodes do not watch the chain for claims, so a swap that was cancelled or never broadcast stays open until that height.
-
-In a test case, `pay: {invoices: 50_400sat}` or a listed node gives the locked amount.
-`swap: {fee: 400sat, timeout: 7d, open: 2, expired: true, twice: true}` describes the swap; `refund: true` spends a
-lockup.
-`who-can` and `lint` count a provider's fee as paid to the payee.
+A swap is open from its signature until the node learns its preimage, or until its refund height.
+So a swap that was cancelled or never broadcast stays open until that height.
 
 ### Refunds
 
@@ -289,6 +270,78 @@ A freeze and `receive_only` can.
 
 """
 
+CHANNELS = """\
+## Channels
+
+A node approves new [Lightning channels](../guides/hold-a-channel.md) only if its profile has a `channels` section.
+Channels that exist can always be closed.
+A new channel wallet starts with the built-in policy `channels`, unless the node's own policy has this section.
+A dealer is the device that prepares a channel's secrets, called its book, and
+[you must trust it](../security/lightning-threats.md) while it does so.
+
+"""
+
+CHANNEL_USE = """\
+Caps and counts are for the whole wallet, and each member allows its part of them.
+That is all of a cap in a 2-of-3, and two thirds in a 3-of-4.
+In general it is (w-f)/(n-f), if w of the n members must approve and f may be hostile.
+
+Adding or removing the section is a loosening, and so is any change of `exit_rate`.
+On mainnet, so is writing the first `total`.
+With `extends`, the sections of both files apply.
+
+A funding transaction is also an ordinary spend, which a tier can recognise by `funds_channel: true`.
+Freezes, suspensions and `receive_only` stop our openings, but never a forced close.
+
+### Payments through channels
+
+A payment is an ordinary spend to `node:KEY` or `offer:ID`, which a tier can recognise by `by_channel: true`.
+Deny rules, tiers, grants, budgets, intents and freezes all apply.
+
+- Its fee cap counts as its fee until it has ended, and a failed payment costs nothing.
+- It has no coins, so `coins_only` and `coins_any` fail, and its number of coins, their age and its fee rate are 0.
+  The rules about transactions, `limits.fee.min` and the limits on fee rates do not apply.
+- The balance is the wallet's on chain, without its channels.
+- A budget counts payments and transactions together.
+  With `per: kind` it counts them apart, and a member allows the same part of it for payments as of a cap.
+- A grant replaces an owner's approval only for a fee cap of at most 10sat plus 3%.
+  In a 3-of-4, a payment without one member uses 1.5 times its amount of the grant.
+- Once an offer has had a grant, a payment to it that no grant covers also asks the owner.
+- Allow an offer by its own name, because naming the signer of its invoice as `node:KEY` approves nothing.
+
+### Forwards and loop outs
+
+[Forwards and loop outs](../guides/get-inbound-liquidity.md) ask nobody, and use no tier or budget.
+A freeze and `receive_only` stop both.
+Deny rules, intents and the limits on one payment also apply to a loop out.
+Writing or widening either key is a loosening, and with `extends` every `channels` section must have it.
+
+| in `forward` | meaning | default |
+| --- | --- | --- |
+| `channels` | up to 64 channels, each with a range for our balance | required: `{ID: {min: 0sat, max: 0.02btc}}` |
+| `open` | the most for all unfinished forwards together; each member allows all of it | required: `500_000sat` |
+| `fee`, `fee_share` | a forward earns at least `fee` plus `fee_share` of what goes out | 1sat, 0.1% |
+
+**A peer that delays our timeout, by pinning or replacement cycling, takes up to `open` each time.**
+An id has all 64 digits that `assent channel show ID` prints, because a host could copy the start of one.
+A renewed channel has a new id.
+
+| in `loop_out` | meaning | default |
+| --- | --- | --- |
+| `providers` | the nodes that may sign the invoice | required: `[node:KEY]` |
+| `open` | the most that is paid and not yet proven to be back on chain | required: `0.01btc` |
+| `fee`, `fee_share` | one costs at most `fee` plus `fee_share` of its invoice | required: `2_000sat`, `1%` |
+| `fees` | the budget for those costs: provider, routing cap and mining | required: `{window: 30d, sum: 50_000sat}` |
+| `started_by` | the clients that may loop out | any client |
+| `forgiven` | a time such as `2027-01-31 14:00 UTC`; once it has passed, older debts do not count | none |
+
+**A stolen client gets `open` once, and `fees` in each window.**
+Each member allows its part of both.
+A new `forgiven` lets the thief take `open` again, so it is a loosening.
+Without `loop_out`, a loop out is judged like any other payment.
+
+"""
+
 BAD_DAYS = """\
 ## Freezes and rescues
 
@@ -296,7 +349,7 @@ Any node or approver in the roster can freeze a wallet at every node (`assent fr
 At each node the freeze lasts as long as requested, up to that node's `freeze: {by_others_up_to: 72h}`.
 Each party can do this once in 30 days, counted at each node.
 Nobody can end such a freeze early, not even the node's owner.
-Shortening `by_others_up_to` loosens the policy, and is delayed like any other loosening.
+Shortening `by_others_up_to` is a loosening.
 
 A frozen node refuses every spend except a rescue and one that pays only the wallet's own addresses.
 That one is judged as usual, and also needs the owner's approval, given with the passphrase after the freeze began.
@@ -304,7 +357,6 @@ That one is judged as usual, and also needs the owner's approval, given with the
 A spend whose outputs all go to `rescue.to` is judged twice: as an ordinary spend, and as a rescue.
 The more permissive judgement wins.
 A rescue is subject to the baseline, the deny rules and its own `fee`, and always needs the owner's approval.
-In a profile with [oracles](#oracles), deny rules with a condition on the chain do not apply to it.
 Budgets, amount limits, other fee limits, tiers, grants, intents and freezes do not apply.
 It therefore works in an emergency, and on a node that was just recovered from its seed phrase.
 With `extends`, a rescue may pay only destinations that both files allow, and none if the base has no `rescue`.
@@ -327,13 +379,10 @@ Without it, the node asks its owner and the approvers of `change.people`.
 Asking fewer people loosens the policy.
 
 - Tiers, deny rules, limits, grants, intents and `assent unlock` play no part, and no budget is charged.
-- A proof needs the signers that every signing tier's `quorum` demands.
-  Tiers that pay only `rescue.to`, or are named `rescue` and pay only lists, are left out,
-  and a file with no other signs proofs only if it has the key.
-  A proof then needs the rescue's signers, and those that every refusing tier with a `quorum` demands.
-- If any tier names several `roles`, a proof needs them too, with that tier's `or_after` and their veto.
-- A rejection covers the text in that wallet, with any addresses.
-  It ends the rejecter's earlier approvals of the text, and for 7 days the text needs a new one.
+- A proof needs the signers that the `quorum` of every signing tier demands, apart from tiers that only rescue.
+  If a tier names several `roles`, a proof needs those too.
+  A profile whose tiers only rescue signs proofs only if it has `proofs`.
+- After a rejection, the same text needs the rejecter's new approval for 7 days.
 - A freeze and `receive_only` refuse a proof, and so does a file whose tiers all refuse.
 - With `extends`, every file's demand applies, but a file without `proofs` adds nobody if its base has the key.
 
@@ -342,7 +391,7 @@ Asking fewer people loosens the policy.
 CASES = """\
 ## Test cases
 
-These are the keys of a [test case](../guides/try-a-policy.md#write-test-cases).
+These are the keys of a [test case](../guides/write-a-policy.md).
 `wallet`, `at`, `client` and `chain` can be set once next to `cases:`.
 Without them, `tests:` can be the list of cases itself.
 
