@@ -1,4 +1,10 @@
-"""Run all benchmark parts, or those named on the command line."""
+"""Run all benchmark parts, or those named on the command line.
+
+The parts that use btcd or lnd need `make peers`. Every live cluster is audited afterwards.
+
+docs/internals/performance.md has the main figures, and each part's docstring the others. Those that name no hardware
+are from that page's slow virtual machine.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 All payments are real, half in each direction, and inside one window of the budget. `ASSENT_BENCH_CHANNEL_PAYMENTS`
 sets their number.
+
+The wallet is a 2-of-3, and nine payments in ten are too small for an output.
 """
 
 from __future__ import annotations

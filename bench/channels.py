@@ -2,6 +2,14 @@
 
 `python -m bench channels:ROW,ROW` measures only some of `ROWS`. `ASSENT_BENCH_TURNS` sets the number of turns, and
 `ASSENT_BENCH_BATCH` the payments in a batch; their product can be 3,000. See also `metering.profiled`.
+
+The members have anchor files and the ready policy. In each turn, a program makes four single payments over HTTP, two
+seconds apart, and a batch of 300 from 30 callers. The invoices are created beforehand.
+
+The aim for a single payment is twice lnd's CPU, which it misses. An outgoing one takes 70 messages between the host
+and the members, and 38 commits. The members use half of the CPU, and the host and the wallet service a quarter each.
+In a batch, a payment takes 33 ms of CPU, a receipt 20 and lnd's 25. On two Intel Xeon cores, batches reach only 0.51
+and 0.62 of lnd's rate.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 Three node processes and a coordinator are set up through the CLI, with durable writes, CURVE encryption, and
 policies that evaluate every rule and approve. Cluster and baseline run in alternating batches, so that
 background load affects both.
+
+The time runs from before the client reads its PSBT until it has verified the transaction. It omits deriving
+addresses: the 2,000 up to the gap limit take 0.13 s of CPU for FROST, 0.7 s for a 3-of-5 MuSig2 tree, and 3.6 s for
+5-of-8.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The CPU of everyday commands, most of which is imports, and of the demo."""
+"""The CPU of everyday commands, most of which is imports, and of the demo.
+
+A 2-of-3 runs with btcd. Each figure is the median of 15 turns, or of two for the demo, which takes 19 s on two Xeon
+cores.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 The key has three tweaks (branch, index, Taproot) like every wallet address, and sessions have public shares.
 `ecc.ecc.frost`, another implementation of the same BIP, is measured too. MuSig2 is in `bench.musig`,
 and resharing in `bench.reshare`.
+
+A signer's figure includes the self-check, in which a node verifies its own partial signature. In a 2-of-3 it is 1.27
+times that of the bare calls. Without the self-check a signer takes 314 µs, where `ecc` takes 796 µs.
 """
 
 from __future__ import annotations

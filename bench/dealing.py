@@ -1,4 +1,9 @@
-"""Dealing a book, and the other work that grows with it: `python -m bench.dealing [BITS...]`. Linux only."""
+"""Dealing a book, and the other work that grows with it: `python -m bench.dealing [BITS...]`. Linux only.
+
+In one run, 16 bits took 27 s (51 s of CPU) and 81 MB in all processes, and 20 bits 475 s (801 s) and 83 MB. For 24
+bits, that gives an estimated 3.6 hours of CPU to deal, 2 to 3 for a change of members, and 5 to 8 for a recovery's
+search.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The wait for a payment through a channel, on simulated links that take time."""
+"""The wait for a payment through a channel, on simulated links that take time.
+
+Work takes no time, and a near member's round trip is 2 ms. In a 3-of-4 with one member at 400 ms, we pay in 12 ms.
+With all members and the peer at 2 s, we pay in 16 s and are paid in 14 s.
+"""
 
 from __future__ import annotations
 

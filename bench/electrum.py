@@ -1,4 +1,8 @@
-"""What `assent balance` asks ElectrumX after a block while the wallet service runs."""
+"""What `assent balance` asks ElectrumX after a block while the wallet service runs.
+
+A new wallet's first command causes 2,000 requests about addresses. A later one causes none, or at most 3 after a
+deposit.
+"""
 
 from __future__ import annotations
 

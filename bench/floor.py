@@ -9,6 +9,8 @@ The four commits on the critical path run in series: the coordinator's request, 
 signature, and the coordinator's result. The crypto is the bare C calls of the coordinator and of one signer
 (the others run in parallel): BIP 445, and Ed25519 over those messages. Message and commit sizes come from a
 real signature (`bench.observed`).
+
+For one input on two idle EPYC cores, messages take 0.28 ms, the commits 0.36, BIP 445 0.28 and Ed25519 0.69.
 """
 
 from __future__ import annotations

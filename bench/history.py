@@ -1,6 +1,9 @@
 """Synthesises a client's past payments: their records, and their transactions for the chain.
 
 The records are copies of those of one real payment, with other ids, coins, amounts and times.
+
+Each payment spends the previous one's change, and some have keys, labels, deposits or a withdrawn predecessor. The
+signatures do not match the copies, so the transactions lie below a checkpoint of btcd.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Real connections with a busy reader or a slow link."""
+"""Real connections with a busy reader or a slow link.
+
+A proxy on loopback delays the bytes and limits them to 50 kB/s, without losing packets. In one run on a very busy
+machine, connecting and greeting took 2.1, 4.8 and 10.1 s with round trips of 0.4, 0.9 and 2 s. With the last, a
+message of 1 MB took 21.1 s.
+"""
 
 from __future__ import annotations
 

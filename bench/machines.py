@@ -2,6 +2,9 @@
 
 Time beyond the crypto goes into parsing the PSBT with two libraries, messages and validation. This uses the
 tests' `World`, so `tests` must be on the path, as in `make bench`.
+
+Without a cache of signatures, all five parties together take a mean 12.3 ms for one input, and 188 ms for 100.
+Signing is 1.1 and 110 ms of that.
 """
 
 from __future__ import annotations

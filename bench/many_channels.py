@@ -2,6 +2,9 @@
 
 All run in one child process, without sockets. Each commits to its own database and has its own caches.
 `ASSENT_BENCH_CHANNELS` sets the numbers, as in `1,32`.
+
+Idle use is subtracted, and memory excludes the interpreter and the code. With 128 channels, a payment takes 1.20
+times the CPU that it takes with one, a receipt 1.26 times, and a member has 1.9 MiB in place of 0.3.
 """
 
 from __future__ import annotations

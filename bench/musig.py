@@ -3,6 +3,8 @@
 On the key path the key has three tweaks (branch, index, Taproot) and the nonce is bound to the key and message.
 In a quorum tree leaf it has two tweaks and the nonce is unbound, because the signers are chosen after the nonce
 round.
+
+With its self-check, a signer takes 353 µs in a 2-of-2 and 398 µs in a 5-of-5, both 1.16 times the bare calls.
 """
 
 from __future__ import annotations

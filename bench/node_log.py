@@ -1,6 +1,9 @@
 """The time and the peak memory of `assent node log` on long logs.
 
 Each log repeats the records of one real payment, which two treasurers approved, with other ids and coins.
+
+In one run on shared cores, 100,000 signed requests took 75 s of CPU and 60 MiB. A short period, and `assent explain`
+for a past payment, also read the whole log: an empty day took 51 s.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Our CPU time for paying an offer of LDK, beside that for paying an invoice of the same node.
 
 `ASSENT_BENCH_TURNS` sets the number of turns. See also `metering.profiled`.
+
+The route has two lnd nodes, and fetching the offer's invoice counts. An offer takes 1.21 times the CPU of an invoice,
+1.25 times with 6 at once, and 2.46 times with 20.
 """
 
 from __future__ import annotations

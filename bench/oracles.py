@@ -1,4 +1,9 @@
-"""The size of the proof of a full mainnet block, and the CPU time in which a node checks it for 100 coins."""
+"""The size of the proof of a full mainnet block, and the CPU time in which a node checks it for 100 coins.
+
+Block 866,342 has 1,581,623 bytes, and spends none of the coins. With two oracles, the node sends 2,713 bytes,
+receives 22,957 and uses 6.1 ms of CPU. That leaves out sockets, deriving addresses and writing the file of coins, and
+the earlier headers are made up.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,14 @@
 """How the CPU time of `assent pay` and `assent balance` grows with the number of earlier payments.
 
-docs/internals/performance.md says how the history is made. `ASSENT_BENCH_PAYMENTS` sets its length.
+`bench.history` makes the history. `ASSENT_BENCH_PAYMENTS` sets its length.
+
+Each command runs after a new block from btcd, with the cheapest key derivation, and is mostly imports. The long
+record log is padded so that a snapshot is almost due. Until its first snapshot, at about 750 payments, a client
+verifies its whole log in each command, which adds up to 20 %.
+
+Rebuilding a lost wallet database from 500 blocks takes 11 s of CPU for 10,000 payments, and 158 s for 100,000. In
+single runs outside this part, `assent export` of 100,000 took 54 s in constant memory, and 200 unconfirmed payments,
+which are all rebroadcast, made `pay` take 3.0 s.
 """
 
 from __future__ import annotations

@@ -2,6 +2,13 @@
 
 `ASSENT_BENCH_UNPAID` sets the requests of a flood and the checks, `ASSENT_BENCH_TURNS` the number of turns, and
 `ASSENT_BENCH_BATCH` the receipts in a turn; the product of the last two can be 3,000. See also `metering.profiled`.
+
+30 callers send 20,000 unpaid requests, each from a new connection and source address, first at the default limit on
+invoices and then at a raised one. Stored invoices are timed afterwards, since their records would hide any growth.
+
+At the default limit, the flood gets 176 invoices, adds at most 60 KiB to a process and nothing to the disk, and makes
+checking a pass 9.65 times slower. Passes are also checked with the host and all members stopped, and need no SQL. A
+program's challenge takes 3.0 ms of CPU, and a browser's page 5.7 times that, mostly for its QR code.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 `ASSENT_BENCH_AGAINST` names the commit (default: HEAD), which runs with this environment's Python and libraries.
 `ASSENT_BENCH_PAIRS` sets the number of pairs of clusters.
+
+Several pairs are needed, because two clusters of the same code can differ by 8 %. This needs Linux. `release:paying`
+compares only `assent pay` and withdrawals over HTTP, and `release:channels,batches` a channel wallet.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """The first sale of a 3-of-4 after each of its processes restarts or stops, on a channel that lnd opened.
 
 lnd announces its address, as a routing node does. Nobody gives the host one.
+
+In one run on two idle cores with Python 3.14, the preimage came after 0.3 to 0.9 s once a member had restarted, 3.0 s
+after one was killed, and 1.0 s after the host's restart.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""CPU time of drafting a payment from 10,000 coins, by a command and by the wallet service."""
+"""CPU time of drafting a payment from 10,000 coins, by a command and by the wallet service.
+
+A command loads all coins, and takes 127 to 264 ms. The service drafts ten payments in a round, and loads all coins
+only if a payment needs several. It takes at most 5.5 ms for one input, and up to 98 ms for several.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,12 @@
 """The wallet service under a program's withdrawals over HTTP: CPU, rate and memory.
 
 `ASSENT_BENCH_WITHDRAWALS` sets the number of unbatched withdrawals from concurrent callers.
+
+btcd is reached over P2P and mines every 10 s. The limits are the defaults, and `batch_every` is 2 s. Without batches
+the bottleneck is the one thread that drafts, requests and broadcasts, and with them the service's one core.
+
+On two idle EPYC cores, a withdrawal takes 7.2 ms of the service's CPU and 8.2 ms of the cluster's with 16 callers,
+1.8 and 0.2 ms in batches of 100, and 32.6 and 16.0 ms with one caller.
 """
 
 from __future__ import annotations

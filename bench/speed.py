@@ -1,6 +1,9 @@
 """CPU of the chain readers and the audit, and the helpers of other parts that time whole processes.
 
 `python -m bench speed` measures all rows, and `python -m bench speed:block,audit` only those.
+
+Parsing and verifying block 866,342 takes 100 ms, and testing a filter of 8,700 items against 2,000 scripts 5.6 ms.
+Auditing 4,000 signatures in four databases, without transcripts, takes 9.9 s.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """The rate of withdrawals with PostgreSQL as the client's state store, beside that without a store.
 
 Each side has a cluster and a btcd of its own, and they take turns. This needs Linux.
+
+There are five turns of 200 withdrawals from 16 callers, or of 10 from one. PostgreSQL and its synchronous replica
+share the machine, and all commits go to a real disk under /var/tmp. A withdrawal waits for the store three times, so
+a distant server adds at least three round trips. A replica on this machine left the ratio unchanged.
 """
 
 from __future__ import annotations

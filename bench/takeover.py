@@ -2,6 +2,13 @@
 
 The histories are those of part `payments`. `ASSENT_BENCH_PAYMENTS` sets the longer one, and the other has a tenth.
 This needs Linux.
+
+A new withdrawal is timed from the start of `assent client take-over`. Both kinds of standby download and index the
+log, but a former writer has scanned the chain already. The histories have no labels or verdicts.
+
+In one run on two busy Xeon cores at 2 GHz, a former writer answered after 40 s with 10,000 payments and 343 s with
+100,000, and no process exceeded 103 MiB. The part fails if a figure grows more than tenfold, which the CPU of a
+former writer's command does (18 and 198 s).
 """
 
 from __future__ import annotations

@@ -1,4 +1,13 @@
-"""The wallet service with a Core-like peer, many coins, btcd, and waiting approvals. This needs Linux."""
+"""The wallet service with a Core-like peer, many coins, btcd, and waiting approvals. This needs Linux.
+
+The Core-like peer is 80 ms away and serves a new transaction after 1.5 s, where Bitcoin Core takes five seconds on
+average. On two Xeon cores, these rows gave:
+
+- `core`: 245 withdrawals a minute, for 40 by that peer, in one turn on a very busy machine;
+- `many`: 1,239 a minute, for 200 by btcd;
+- `alone`: 169 ms for one at a time, with 106 ms of the service's CPU;
+- `coins`: 244 ms of its CPU for one at a time, with 20,000 coins on 400 addresses.
+"""
 
 from __future__ import annotations
 
