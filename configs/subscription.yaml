@@ -1,5 +1,5 @@
 # Subscriptions, for the home server of a 2-of-3. The owner signs one grant (payee, total, expiry, number of payments),
-# and payments under it then need no further approval (docs/guides/subscription-grant.md).
+# and payments under it then need no further approval (docs/guides/write-a-policy.md).
 
 schema: 1
 name: subscription

@@ -23,7 +23,7 @@ _MOST_NAMED = 4
 
 _MEND = (
     "remove it, and add `unless: {balance_share_above: 10%, round_trip: false}` to the milder tiers "
-    "(docs/guides/a-rule-on-the-balance.md); or repeat those demands in it"
+    "(docs/guides/write-a-policy.md); or repeat those demands in it"
 )
 
 

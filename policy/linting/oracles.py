@@ -56,7 +56,7 @@ def _section(profile: Profile, rule: OracleRule) -> Iterator[Remark]:
     elif not _has_chain_rule(profile) and not _allows_swaps(profile):
         yield Remark.note(
             rule.line, "chain", "is not used: no rule depends on the chain",
-            "leave it out, or write a rule on the balance (docs/guides/a-rule-on-the-balance.md)",
+            "leave it out, or write a rule on the balance (docs/guides/write-a-policy.md)",
         )  # fmt: skip
 
 

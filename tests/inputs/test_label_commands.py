@@ -9,6 +9,7 @@ from worlds.btcd import MINER
 from worlds.paper_money import Pocket, a_home
 
 from assent.cli.commands import run
+from cluster.protocol.wallets.backup_paper import qr_text
 
 COIN = f"{'c4' * 32}:1"
 
@@ -35,6 +36,23 @@ def take(pocket, *records, fails=0):
 def printed(pocket, *words):
     assert run([*words, "--datadir", "client"]) == 0
     return pocket.capsys.readouterr()
+
+
+def test_an_exported_file_brings_a_removed_label_back(pocket):
+    take(pocket, {"type": "output", "ref": COIN, "label": "from Ada"})
+    before = exported(pocket)
+    pocket("labels", "--out", "saved.jsonl")
+    pocket("label", COIN)
+    assert exported(pocket) != before
+    pocket("labels", "--take", "saved.jsonl")
+    assert exported(pocket) == before
+
+
+def test_a_labelled_address_is_shown_as_a_qr_code(pocket):
+    shown = printed(pocket, "receive", "--label", "rent", "--qr")
+    [label] = exported(pocket)
+    assert label["label"] == "rent"
+    assert qr_text(f"bitcoin:{label['ref']}").strip() in shown.err
 
 
 def test_row_12_an_omitted_label_changes_nothing(pocket):

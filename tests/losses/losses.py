@@ -244,10 +244,10 @@ def person_for_good(desk: Operator, _: str) -> None:
     """The only treasurer's device and words: the policies stop asking for that role."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses("ann", words=True)
-    [propose] = steps("raise-a-limit", "2. Propose the change", 1)
+    [propose] = part("write-a-policy", "Set the policy", 1)
     for name in desk.kind.members:
         old = desk.file(f"{name}.yaml").read_text()
-        desk.file("home-new.yaml").write_text(old.replace("{ask: {people: {treasurer: 1}}}", "approve"))
+        desk.file("mine.yaml").write_text(old.replace("{ask: {people: {treasurer: 1}}}", "approve"))
         desk.types(propose, name, WAITS)
     desk.place = BOARDS
     desk.pays()  # the request is judged again when the cooldown is over

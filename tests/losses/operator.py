@@ -146,7 +146,7 @@ class Operator(Machines):
         """Whoever is asked looks and says yes, until the command that waits has ended."""
         assert self.asking is not None
         for person in people:
-            look, say_yes, _ = steps("approve-as-a-person", "Review and reply", 3)
+            look, say_yes, _ = steps("approve", "Review and reply", 3)
             self.waits(lambda look=look, person=person: self.types(look, person) or self.new())
             self.types(say_yes, person)
         look, say_yes, _ = steps(RESCUE, "4. Approve on each node", 3)

@@ -1,23 +1,46 @@
-"""The profiles of the page on a rule on the balance, with a test's oracle keys in place of the examples."""
+"""The manual's rule on the balance, with a test's oracle keys in place of the example."""
 
 import re
 from pathlib import Path
 
+from assent.cli.manual.passages import under_heading
+
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "guides" / "a-rule-on-the-balance.md").read_text()
+PAGE = under_heading(
+    (ROOT / "docs" / "guides" / "write-a-policy.md").read_text(), "ask-for-more-above-a-share-of-the-balance"
+)
+SIGNER = """\
+schema: 1
+name: safe
+network: regtest
+limits:
+  amount: {sent: unlimited, keep: 0.01btc}
+  velocity: unlimited
+tiers:
+  - {name: seen, when: {pays_only: anyone}, unless: {balance_share_above: 10%, round_trip: false}, then: ask}
+  - {name: everything, when: {pays_only: anyone}, then: {ask: {match: true}}}
+change: {cooldown: 48h}
+tests:
+  - {name: a twentieth, pay: {stranger: 0.05btc}, chain: {balance: 1btc}, owner: true, expect: approve}
+  - {name: a fifth needs the number, pay: {stranger: 0.2btc}, chain: {balance: 1btc}, owner: true, expect: ask}
+  - {name: too little would stay, pay: {stranger: 0.995btc}, chain: {balance: 1btc}, expect: refuse}
+"""
+"""An air-gapped signer's policy with that rule and a minimum balance. It lacks only the oracles."""
 
 
 def _blocks(home, office):
-    """Return the page's `chain:` section, tier and signer's policy, for one oracle or, with `office`, for two."""
-    text = re.sub(r"(?<=home: )\w{64}", home.hex(), re.sub(r"(?<=office: )\w{64}", office.hex(), PAGE))
-    alone, tier, both, signer = re.findall(r"^```yaml\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-    section = both if office else alone
-    return section, tier, signer.replace(alone, section)
+    """Return the page's `chain:` section and tier, for one oracle or, with `office`, for two."""
+    text = re.sub(r"(?<=home: )\w{64}", home.hex(), PAGE)
+    section, tier = re.findall(r"^```yaml\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+    if office:
+        need = re.search(r"write `(need: \d)`", PAGE)[1]
+        section = section.replace("  need: 1", f"    office: {office.hex()}\n  {need}")
+    return section, tier
 
 
 def with_rule(text, home, office=b""):
     """Return the text that a phone shows, edited as the page says."""
-    section, tier, _ = _blocks(home, office)
+    section, tier = _blocks(home, office)
     unless = re.search(r" +unless: .*\n", tier)[0]
     last = text.rindex("\n    then:")
     edited = re.sub(r"^(?=    then:(?!.*match: true))", unless, text[:last], flags=re.MULTILINE)
@@ -32,11 +55,9 @@ def phone_policy(home, office, name="solo"):
 
 
 def signer_policy(home, office=b""):
-    return _blocks(home, office)[2]
+    return SIGNER.replace("limits:\n", _blocks(home, office)[0] + "limits:\n")
 
 
 def oracle_config(backend):
-    """Return the page's lines for an oracle's config.yaml."""
-    return re.search(r"^chain: \S+\noracle: true\n", PAGE, re.MULTILINE)[0].replace(
-        "192.168.1.5:8333", backend
-    )
+    """Return the lines of an oracle's config.yaml."""
+    return f"chain: {backend}\noracle: true\n"

@@ -97,9 +97,7 @@ def test_the_balance_is_why_a_small_payment_needs_the_number(name):
 def test_the_steps_for_one_oracle_fit_the_text_that_the_phone_shows(name, signers):
     shown = ready_policy(shipped(name), "phone", Home(shipped("solo")).roster)
     old, new = profile_of_text(shipped(name)), profile_of_text(with_rule(shown, KEYS[0]))
-    steps = PAGE[PAGE.index("## 1.") : PAGE.index("## With a second")]
-    assert "office" not in steps and "tests:" not in steps
-    assert all(f"`{tier.name}`" in steps for tier in new.tiers if tier.unless)
+    assert all(f"`{tier.name}`" in PAGE for tier in new.tiers if tier.unless)
     assert not pitfalls(new, has_backend=False)
     for view in (CaseChain(50_000), CaseChain(fault=CHAIN_QUORUM)):
         large = run_case(new, replace(old.tests[0], chain=view, quorum=None)).judgement

@@ -1,5 +1,5 @@
 # tier: quick
-"""The policy in docs/guides/approve-as-a-person.md loads, and its commands parse."""
+"""The policy in docs/guides/approve.md loads, and its commands parse."""
 
 from __future__ import annotations
 
@@ -7,26 +7,20 @@ import re
 import shlex
 from pathlib import Path
 
-import click
 import pytest
-from pages.typed_commands import typed
+from pages.typed_commands import found, typed
 from worlds.company import HEAD
 
-from assent.cli.approvals import approve, pending, refuse
 from assent.cli.commands import run
-from assent.cli.people import requests
-from assent.cli.setup import init, roster_accept
 from cluster.io.settings.files import profile_of_text
 
-PAGE = (Path(__file__).parents[2] / "docs" / "guides" / "approve-as-a-person.md").read_text(encoding="utf-8")
-COMMANDS: dict[tuple[str, ...], click.Command] = {
-    ("init",): init,
-    ("roster", "accept"): roster_accept,
-    ("requests",): requests,
-    ("pending",): pending,
-    ("approve",): approve,
-    ("refuse",): refuse,
-}
+PAGE = (Path(__file__).parents[2] / "docs" / "guides" / "approve.md").read_text(encoding="utf-8")
+BY_HAND = (
+    "init --role person --name ann --person-role treasurer --network regtest",
+    "init --role client --name ann-laptop --person ann --network regtest",
+    "roster accept roster.json",
+)
+"""How an approver joins a cluster that is set up by hand."""
 
 
 def test_its_policy_loads() -> None:
@@ -35,14 +29,10 @@ def test_its_policy_loads() -> None:
     assert [tier.name for tier in profile.tiers] == ["wages", "larger"]
 
 
-@pytest.mark.parametrize("line", typed(PAGE))
+@pytest.mark.parametrize("line", [*typed(PAGE), *BY_HAND])
 def test_its_commands_are_understood(line: str) -> None:
-    words = shlex.split(line)
-    for name, command in COMMANDS.items():
-        if tuple(words[: len(name)]) == name:
-            command.make_context("assent", words[len(name) :])
-            return
-    raise AssertionError(f"no such command: {line}")
+    command, words = found(shlex.split(line))
+    command.make_context("assent", words)
 
 
 def test_a_command_for_a_person_at_another_party_says_so(

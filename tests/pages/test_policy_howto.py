@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import click
 import pytest
 
 from assent.cli.commands import _assent
+from assent.cli.policy.explain import simulate_policy
 from assent.cli.policy.history import read_history
 from cluster.io.settings.files import profile_of_text
 from policy.explaining.reference_text import CASES
@@ -19,16 +19,20 @@ from policy.trying.golden import run_cases
 from policy.trying.simulate import simulate
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
-PAGES = ("try-a-policy.md",)
+PAGES = ("write-a-policy.md",)
 
 
 def blocks(page: str, kind: str) -> list[str]:
     return re.findall(rf"^```{kind}\n(.*?)^```$", (GUIDES / page).read_text(), re.MULTILINE | re.DOTALL)
 
 
+def whole_policies(page: str) -> list[str]:
+    return [text for text in blocks(page, "yaml") if text.startswith("schema:")]
+
+
 @pytest.mark.parametrize("page", PAGES)
 def test_every_profile_loads_and_all_its_cases_pass(page: str) -> None:
-    found = [profile_of_text(text, page) for text in blocks(page, "yaml")]
+    found = [profile_of_text(text, page) for text in whole_policies(page)]
     assert found
     for profile in found:
         results = run_cases(profile)
@@ -57,9 +61,8 @@ def test_every_key_of_a_case_stands_in_the_table() -> None:
     assert named == set(KEYS)
 
 
-def test_the_history_of_the_page_is_read(tmp_path: Path) -> None:
-    [text] = blocks("try-a-policy.md", "json")
-    assert json.loads(text)
+def test_the_history_in_the_help_is_read(tmp_path: Path) -> None:
+    text = re.search(r"\{.*\}", simulate_policy.help, re.DOTALL)[0]
     (tmp_path / "past.json").write_text(text)
-    profile = profile_of_text(blocks("try-a-policy.md", "yaml")[0])
+    profile = profile_of_text(whole_policies("write-a-policy.md")[0])
     assert simulate(profile, read_history(tmp_path / "past.json", profile)).events == 1

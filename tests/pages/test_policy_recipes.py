@@ -8,14 +8,16 @@ import pytest
 import yaml
 from profiles.shipped import CONFIGS
 
-from assent.cli.manual.passages import passages
+from assent.cli.manual.passages import passages, under_heading
 from cluster.io.settings.files import profile_of_text
 from policy.trying.golden import run_cases
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/guides/write-a-policy.md"
+# The rule on the balance needs oracles, and has test_balance_recipe.py.
+SECTION = under_heading(PAGE.read_text(encoding="utf-8"), "recipes").partition("### Ask for more above")[0]
 RECIPES = {
     part.anchor: recipe
-    for part in passages(PAGE.read_text(encoding="utf-8"))
+    for part in passages(SECTION)
     for recipe in re.findall(r"```yaml\n(.*?)```", part.body, re.DOTALL)
 }
 RESCUE = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"

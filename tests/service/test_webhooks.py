@@ -148,7 +148,7 @@ def test_the_receiver_of_the_guide_takes_our_events_and_no_forged_ones(
     service: Service, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     [code] = re.findall(
-        r"```python\n(.*?)```", (REPOSITORY / "docs/guides/webhooks.md").read_text(), re.DOTALL
+        r"```python\n(.*?)```", (REPOSITORY / "docs/guides/pay-from-a-script.md").read_text(), re.DOTALL
     )
     monkeypatch.setenv("WEBHOOK_SECRET", SECRET)
     program = {"__name__": "receiver"}

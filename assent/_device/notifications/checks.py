@@ -18,7 +18,7 @@ from cluster.process.control_socket import process_at
 
 __all__ = ["NOBODY_ADVICE", "DestinationShown", "NotifierShown", "notifier_problems", "show_notifier"]
 
-NOBODY_ADVICE = "add an ntfy topic or a command with `assent notify add`; see `assent pages be-notified`"
+NOBODY_ADVICE = "add an ntfy topic or a command with `assent notify add`; see `assent pages approve`"
 
 
 class DestinationShown(Struct, frozen=True):

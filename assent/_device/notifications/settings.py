@@ -46,9 +46,7 @@ __all__ = [
 ]
 
 DESKTOP = "desktop"
-_HEAD = (
-    "# Where this device sends notifications (`assent pages be-notified`). Changes apply within seconds.\n"
-)
+_HEAD = "# Where this device sends notifications (`assent pages approve`). Changes apply within seconds.\n"
 
 
 class Source(StrEnum):

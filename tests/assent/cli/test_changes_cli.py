@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -337,19 +338,26 @@ GUIDES = Path(__file__).parents[3] / "docs" / "guides"
 OTHER = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 
 
-@pytest.mark.parametrize("page", ["raise-a-limit", "allow-a-payee"])
-def test_what_the_pages_write_loads_and_what_they_call_exists(
-    page: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    text = (GUIDES / f"{page}.md").read_text()
-    blocks = [one.partition("```")[0] for one in text.split("```yaml\n")[1:]]
-    assert blocks
-    lists = "lists: {friends: [" + OTHER + "]}\n"
-    for block in blocks:
-        head, _, tiers = OWNER_ALONE.partition("change:")[0].partition("tiers:")
-        whole = head + block.replace("bcrt1p... ", OTHER + " ")
-        whole += "" if "tiers:" in block else f"tiers:{tiers}"
-        profile_of_text(whole + ("" if "lists:" in block else lists))
+LISTED_FOR = """\
+lists:
+  friends:
+    - bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d
+    - descriptor: "wpkh(tpubD6NzVbkrYhZ4XDic9EBkc8B26k9kAcmxPHWNRpcY1H8UfMZ5UCeW3hwY6pGhq\
+rXHUZz37LBajBmEzNt1VfAoQ8pDJemZPiGc3aJfyprYdnC/0/*)#k57ygesv"
+      first: 0
+      last: 99
+tiers:
+  - {name: everyday, when: {pays_only: [friends, own], sent_up_to: 0.01btc, listed_for: 24h}, then: approve}
+  - {name: newly-listed, when: {pays_only: [friends, own]}, then: ask}
+"""
+
+
+def test_what_the_page_writes_loads_and_what_it_calls_exists(capsys: pytest.CaptureFixture[str]) -> None:
+    text = (GUIDES / "write-a-policy.md").read_text()
+    [change] = re.findall(r"```yaml\n(change:.*?)```", text, re.DOTALL)
+    rules = OWNER_ALONE.partition("change:")[0]
+    profile_of_text(f"{rules}{change}lists: {{friends: [{OTHER}]}}\n")
+    profile_of_text(rules.partition("tiers:")[0] + LISTED_FOR)
     calls = {tuple(line.split()[1:4]) for line in text.splitlines() if line.startswith("    $ ")}
     for _, *words in calls:
         assert run([*(word for word in words[:2] if not word.startswith("-")), "--help"]) == 0
