@@ -117,6 +117,12 @@ def test_the_source_is_off_by_default_and_is_set_shown_tested_and_removed(client
     assert current_price(client) is price("show")["price"] is None
 
 
+def test_a_known_source_is_chosen_by_its_name(server, price, monkeypatch):
+    monkeypatch.setitem(KNOWN_URLS, "mempool", server.url)
+    assert price("use", "mempool", "--currency", "EUR")["price"]["per_btc"] == "61234.50"
+    assert server.asked == ["/prices?key=SECRET"]
+
+
 BAD_NUMBERS = (
     "NaN",
     "Infinity",

@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+from worlds.ports import free_port
 from worlds.waiting import PATIENCE_S
 
 # A dashboard with a request that never ends, in a thread that Python's exit would wait for.
@@ -19,17 +20,19 @@ ui.Call.locate = lambda _: None
 ui.is_receiver = lambda _: False
 ui._CONFIRMING_S = 600
 from assent.__main__ import run
-sys.exit(run(["ui", "--no-open"]))
+sys.exit(run(["ui", "--no-open", "--port", sys.argv[1]]))
 """
 
 
 @pytest.mark.parametrize("is_confirming", [False, True])
 def test_ctrl_c_ends_a_dashboard_whose_request_hangs(is_confirming):
-    command = [sys.executable, "-c", STUCK.format(is_confirming)]
+    port = str(free_port())
+    command = [sys.executable, "-c", STUCK.format(is_confirming), port]
     with subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
         try:
+            assert any(f"ssh -L {port}:127.0.0.1:{port} " in line for line in process.stdout)
             assert any("Ctrl-C stops" in line for line in process.stdout)
             process.send_signal(signal.SIGINT)
             if is_confirming:
