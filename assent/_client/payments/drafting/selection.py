@@ -45,10 +45,9 @@ class Selector:
             fitting = graph.conflicting(guard.txid, self.candidates)
             if not fitting:
                 raise ChainError(
-                    f"an earlier attempt at this payment, {shown_txid(guard.txid)}, can still be mined, and no coin "
-                    f"that this payment may spend would prevent that; it needs coin {min(guard.inputs)}, so let a "
-                    "payment that holds that coin go first, or wait "
-                    f"until another transaction of that coin has {FINAL_DEPTH} confirmations",
+                    f"this retry needs coin {min(guard.inputs)}, or the earlier attempt {shown_txid(guard.txid)} "
+                    "could be mined too; if another payment is using that coin, cancel that payment or wait for it; "
+                    f"if the coin is already spent, wait until that spend has {FINAL_DEPTH} confirmations",
                     code="earlier-attempt-pending",
                 )
             required.append(max(fitting, key=self._preference))
