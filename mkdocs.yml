@@ -41,17 +41,12 @@ nav:
           - guides/inheritance.md
       - Pay:
           - guides/pay.md
-          - guides/approve-as-a-person.md
+          - guides/approve.md
           - guides/pay-from-a-script.md
           - guides/dashboard.md
           - guides/keep-the-books.md
       - Policies:
           - guides/write-a-policy.md
-          - guides/allow-a-payee.md
-          - guides/raise-a-limit.md
-          - guides/try-a-policy.md
-          - guides/subscription-grant.md
-          - guides/a-rule-on-the-balance.md
       - Devices and members:
           - guides/on-a-phone.md
           - guides/android-app.md
@@ -65,10 +60,6 @@ nav:
           - guides/get-inbound-liquidity.md
           - guides/sell-a-page.md
           - guides/take-payments-in-a-shop.md
-      - Programs:
-          - guides/tokens.md
-          - guides/be-notified.md
-          - guides/webhooks.md
       - Operate:
           - guides/run-a-node.md
           - guides/monitor.md

@@ -145,6 +145,9 @@ def refuse(call: Call, *, subject: str, out: Path | None, gatherer: str) -> None
     passphrase to refuse. If all devices are yours, the wallet service also withdraws a refused payment, unless it is
     a sweep, a wallet move or a rescue. Without the service, that takes the passphrase.
 
+    After an approver's rejection, other payments to the same payees need that approver for 7 days. If the approver is
+    unavailable, each node's owner can end that with `assent member suspend NAME`.
+
     \b
     Examples:
       assent refuse 3f9a1c07

@@ -124,6 +124,12 @@ def grant_make(
     A phone or an air-gapped signer still needs you for each payment, and a grant replaces no required signer.
     After `assent policy disallow`, no grant pays that payee unasked until it is listed again.
 
+    For an offer, a payment counts with its fee cap while it is pending, then with its real fee, and not at all if it
+    fails. Beyond the sum or the date, or after a revocation, each payment to that offer asks you. Nothing can be
+    proven of a Lightning address, so ask its owner for an offer.
+
+    On a phone, use Settings, Limits, Add a grant. No restart or change of policy refills a grant.
+
     \b
     Examples:
       assent grant make --to ADDRESS --sum 0.01btc --payments 12 --until 2027-01-31

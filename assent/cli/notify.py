@@ -66,6 +66,10 @@ def notify_add(call: Call, *, token_file: Path | None, destination: tuple[str, .
     DESTINATION is the URL of an ntfy topic, the full path of a program with its arguments, or `desktop`. Put `--`
     before a program that has options. A running device uses it within seconds.
 
+    A program runs without a shell, and inherits only PATH, HOME, USER, LANG, TZ and the desktop session's variables.
+    `assent pages events#notifications` says what it gets. The destinations are kept in notify.yaml, beside
+    config.yaml.
+
     \b
     Examples:
       assent notify add https://ntfy.example/our-wallet

@@ -41,6 +41,9 @@ def ui(call: Call, *, port: int, no_open: bool) -> None:
     It shows the balance, open requests, devices, budgets and history, and can send, receive and approve. Each payment
     or approval needs the passphrase. Only this machine can reach it, and each link works once: press Enter for another.
 
+    A browser from Snap or Flatpak may fail to open the link. Then open it by hand, or name another browser in
+    BROWSER.
+
     \b
     Examples:
       assent ui

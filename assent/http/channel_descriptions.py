@@ -115,7 +115,23 @@ CHANNEL_SCHEMAS = {
         "code": "The kind of reason.",
         "message": "What is missing and what to do, for people.",
     },
-    "ChannelWarningCode": {"": "What keeps channels from sending or receiving."},
+    "ChannelWarningCode": {
+        "": "What keeps channels from sending or receiving. `too-little-capacity`: the invoice is for more than "
+        "`receivable_msat`. `too-few-coins`: `receivable_msat` is less than the peers could send, or not all "
+        "channels can be paid at once, for lack of on-chain coins. If they cover no channel, an invoice of 3,000 "
+        "sat or more is refused. `peer-away`: the host has no connection to the peer of one channel, which counts "
+        "for nothing meanwhile. `not-resumed`, `halted`, `opening`, `closing`: one channel is held up in this "
+        "`condition`, and counts for nothing. `below-minimum`: the invoice is for less than the peers forward. "
+        "`no-hint`: a peer has not sent its forwarding terms, so only it can pay through its channel. An Assent "
+        "peer's owner gives you a route hint for `POST channels/ID/hint`. `disabled`: a peer has disabled its "
+        "channel, and may not forward. `busy`: a channel has no free HTLC slot in one direction. `frozen`: the "
+        "wallet is frozen, and can only receive. `no-view`: too few members have a fresh view of the chain, so "
+        "nothing can be received. `disk-low`: too few members have free disk. `high-fee`: a funding peer's rate is "
+        "above `commitment_rate`, so its channel cannot pay. `reorganised`: a funding has left its block, and the "
+        "peer may no longer route through that channel. `members-asleep`: too few members are awake to send or "
+        "receive. `theft`: a stolen node has a share of this wallet. Give the invoice to nobody. `book-low`: a "
+        "channel has few updates left, and will close by itself."
+    },
     "ChannelPayment": {
         "": "A payment through Lightning channels. It has no transaction.",
         "invoice": "The invoice that it pays.",

@@ -22,8 +22,10 @@ http:
 batch_every: 60s                # how long they are collected, from 1s to 12h
 batch_size: 100                 # the most outputs in one, up to 2000; keep it below `max_outputs` of the policies
 
-# Endpoints that receive signed events (docs/guides/webhooks.md).
+# Endpoints that receive signed events (docs/guides/pay-from-a-script.md).
 # Each needs a secret of its own: `assent service configure --webhook URL` adds an entry with a new one.
+# To change a secret, let the receiver accept both until the service has restarted.
+# A standby that takes over uses these entries too, and a loopback URL then means the standby itself.
 webhooks:
   - url: https://shop.example/hooks
     secret: whsec_REPLACE_ME

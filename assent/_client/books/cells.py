@@ -23,7 +23,10 @@ _VALUE = re.compile(
     rf"(?=.*\d)(?:{_MONTH}|usd|eur|chf|gbp|[\W\d])(?:{_MONTH}|usd|eur|chf|gbp|[ap]m|[aeptz](?![a-z])|[\W\d])*+",
     re.IGNORECASE | re.DOTALL,
 )
-"""Text that may be read as a number, an amount, a date or a time, such as `007`, `1E5`, `5%` or `Mar 1`."""
+"""Text that may be read as a number, an amount, a date or a time, such as `007`, `1E5`, `5%` or `Mar 1`.
+
+Only English names of months are known, and only LibreOffice was used to check the result.
+"""
 
 _NEEDS_QUOTES = re.compile(r'[\s",;]')
 

@@ -52,6 +52,33 @@ def export(
     While the wallet service does not run, the passphrase serves to fetch the receipts of public routes, and to have
     a state store confirm the rows of --all.
 
+    `assent pages keep-the-books` explains the columns. A channel wallet also has channel_msat, channel_fee_msat and
+    channel_balance_msat for what is yours in channels, and preimage and channel. It owns both balances together.
+    Without a wallet service, update them first with `assent channel list`.
+
+    \b
+    Lightning adds these kinds of row:
+      invoice          A paid invoice, or the coins locked in a swap for one.
+      refund           The return of a swap's coins.
+      received         A paid invoice of yours, with its payment hash as id.
+      overpaid         What arrived beyond an invoice's or a loop out's amount.
+      channel-open     A move into a channel: neither income nor expense.
+      channel-close    A move back. A payment to a change address looks the same.
+      channel-fee      What a close cost: fees, anchors, dust and lost outputs.
+      channel-gain     What returned beyond your balance, such as a penalty.
+      push             What the peer gave you at the opening.
+      loop-out         The coins of a loop out: a move with a mining fee.
+      loop-out-fee     What the provider and routing took; all, if it was lost.
+      forward-fee      What a forward earned.
+      forward-loss     What a forward paid out if nothing came in.
+      forward-pending  The sum of the forwards that have no row of their own yet.
+      unexplained      Any other gain or loss, such as receipts that a host lost.
+
+    Other members' receipts and payments are booked as the host reports and dates them, and compared with the
+    certified balances. Another client's payment has no payee, note or preimage, and its loop out appears as an
+    invoice and a deposit. A former host that returns with missing receipts corrects the rows, even in a closed
+    period.
+
     \b
     Examples:
       assent export --out books.csv

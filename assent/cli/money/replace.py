@@ -60,6 +60,8 @@ def bump(
     ID is the payment's id or txid, or their first digits, or its key. The default is the newest signed payment,
     apart from batches and tokens' payments.
 
+    If a payee has already spent the payment, the bump must outbid their fees too.
+
     \b
     Examples:
       assent bump
@@ -172,6 +174,9 @@ def finish(call: Call, *, name: str, wallet: str, again: bool, wait: str, yes: b
 
     ID is from `assent payments`, which lists such payments, also those of this client from before a restore.
     Check first that the bill is still due: that client may have withdrawn the payment. `assent cancel ID` rules it out.
+
+    The nodes do not check it again, so never finish a stolen client's payment. Only each client's newest 256 signed
+    requests are listed.
 
     \b
     Examples:

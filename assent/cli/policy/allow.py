@@ -62,6 +62,10 @@ def policy_allow(
     should sign payments to this payee. It may wait for the other nodes' owners to consent, and meanwhile gives your
     consent to any other node that adds the same payee and changes nothing else.
 
+    A node that is off begins its cooldown when it returns, and one with a pending policy change waits for that. An
+    air-gapped signer with a list approves the payee from a bundle after the cooldown. Propose a payee again if a new
+    or restored node lacks it. A policy holds at most 8 descriptors, and those cannot be paid by name.
+
     \b
     Examples:
       assent policy allow ADDRESS --name landlord

@@ -33,6 +33,10 @@ def policy_amounts(call: Call, *, pairs: tuple[str, ...], wallet: str, yes: bool
     need no cooldown. The node's owner must consent too, unless the policy has `change.amounts`. Where that owner
     consents, any tightening applies at once. For any other change, use `assent policy set`.
 
+    Only one proposal for a tier can wait, so propose all its amounts together. A node whose amounts differ from yours
+    asks its owner, and the changed policy loses its `tests:`. A lowering that has its consents never expires and
+    cannot be cancelled. Any other proposal misses a node that is restored or is off for 30 days, so repeat it there.
+
     \b
     Examples:
       assent policy amounts

@@ -155,10 +155,7 @@ def _case_row(file: Path, result: CaseResult, advice: str) -> str:
 @click.option(
     "--history",
     type=click.Path(path_type=Path),
-    help=(
-        "Replay the payments in this JSON file instead of the node's own history. `assent pages "
-        "try-a-policy` describes the format."
-    ),
+    help="Replay the payments in this JSON file instead of the node's own history.",
 )
 @click.argument("file", type=click.Path(path_type=Path))
 def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, history: Path | None) -> None:
@@ -166,6 +163,16 @@ def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, h
 
     If the node is running, its last 500 requests are replayed. If it is stopped, all requests are replayed, and
     you need the passphrase.
+
+    A file for --history has amounts in sat and Unix times in milliseconds. Each event needs `at_ms`, `pay` and
+    `said`, and `to` is an address, `own` or `script:HEX`:
+
+    \b
+      {"wallet": {"nodes": 3, "threshold": 2,
+                  "roles": ["home", "phone", "offline"]},
+       "events": [{"at_ms": 1795512600000, "id": "rent", "client": "laptop",
+                   "pay": [{"to": "own", "sats": 900000}], "inputs": 2,
+                   "fee_sats": 500, "said": "approve", "signed": true}]}
     """
     if history is not None:
         facts = _simulate_history_file(

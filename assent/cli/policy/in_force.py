@@ -72,6 +72,9 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
     The node stores a copy of FILE, so later edits to the file have no effect. Without --wallet, a running node also
     proposes a change of the rescue for each channel wallet that has the same rescue address or none.
 
+    A change that still waits 90 days after its cooldown expires. Keep this node running: other nodes stop learning of
+    the change once it has been off for 7 days, and without a coordinator it must run for the whole cooldown.
+
     \b
     Examples:
       assent policy set home.yaml
