@@ -25,7 +25,7 @@ __all__ = [
 
 LANE_ADVICE = (
     "start the first device with `assent run`, and run `assent wallet take` here; "
-    "if it runs no wallet service, see `assent pages addresses`"
+    "if it runs no wallet service, see `assent pages troubleshooting#a-new-client-has-no-addresses`"
 )
 
 
