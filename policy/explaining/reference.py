@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Iterable
 from itertools import groupby
 
@@ -300,16 +301,20 @@ def _tags() -> Iterable[str]:
     for group, tags in groupby((tag for tag in TAGS if tag.group != "conditions"), key=lambda tag: tag.group):
         yield f"### Tags: {group}\n\n"
         if group in _ONLY_NAMED:
-            yield ", ".join(f"`{tag.name}`" for tag in tags) + ".\n\n"
+            yield _listed(tag.name for tag in tags)
         else:
-            yield "".join(f"- `{tag.name}`: {tag.checks}\n" for tag in tags) + "\n"
+            yield _table(("tag", "rule"), ((f"`{tag.name}`", tag.checks) for tag in tags))
     yield "### Tags: channels\n\nFor these, `assent policy explain TAG` also says what to do.\n\n"
     for checked, rules in (
         ("when a member judges a request", AT_THE_VERDICT),
         ("on each update of a channel", IN_THE_LOG),
         ("when coins are claimed on chain", FOR_CLAIMS),
     ):
-        yield f"Checked {checked}:\n{', '.join(f'`{tag}`' for tag in rules)}.\n\n"
+        yield f"Checked {checked}:\n{_listed(rules)}"
+
+
+def _listed(tags: Iterable[str]) -> str:
+    return textwrap.fill(", ".join(f"`{tag}`" for tag in tags), 118, break_on_hyphens=False) + ".\n\n"
 
 
 if __name__ == "__main__":
