@@ -5,6 +5,10 @@ nonce (R1 + c·A, c·R2), and later an ordinary partial signature. A is infinity
 Then the signers' parts add up to a pre-signature, which only that lock's secret completes.
 
 This is nested MuSig2 (ePrint 2026/223), which is proven for n-of-n only. Our use of it has had no outside review.
+
+Signer i gives ±(k1 + b·c·k2) + e·a·g·λi·xi, with BIP 327's b, e, a and g. Our argument for t-of-n: beside t - 1 hostile
+shares, an honest λi·xi is a multiple of x plus a known number, and the signer set fixes that multiple. So one nested
+signer of x can play every honest member. This does not cover key generation, A, or BIP 445 under the same key.
 """
 
 from collections.abc import Iterable, Sequence

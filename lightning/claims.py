@@ -1,4 +1,8 @@
-"""Builds the transactions that take a commitment's outputs to the wallet, or that pay for a commitment."""
+"""Builds the transactions that take a commitment's outputs to the wallet, or that pay for a commitment.
+
+Channels share no transaction and spend no unconfirmed change of each other, or one peer could invalidate or pin them
+all.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Decides when a forward forces an exit, and which claims must confirm before its incoming HTLC expires."""
+"""Decides when a forward forces an exit, and which claims must confirm before its incoming HTLC expires.
+
+A forward forces the exit of its outgoing channel even if no commitment has our HTLC. A member that holds that exit
+signs no further commitment there, and since 2t > n, one of any t signers holds it. So a host gains nothing by keeping
+verdicts until the incoming HTLC has expired.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Derives the keys of channels from the wallet's key X. No child's secret is ever assembled."""
+"""Derives the keys of channels from the wallet's key X. No child's secret is ever assembled.
+
+The children are unhardened, so one child's secret would reveal the wallet's.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """The rules for a change of a channel's fee rate, by the peer or by us. Rates are in sat per 1,000 weight.
 
 `Bounds.max_feerate` is the policy's `commitment_rate` when the channel was opened.
+
+Only a revoked commitment of a funding peer can pay a miner with our money. So above that rate we add no HTLC, and
+`sign` caps the fee of the peer's commitment.
 """
 
 from __future__ import annotations

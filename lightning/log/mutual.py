@@ -1,4 +1,7 @@
-"""The rules for a mutual close by `option_simple_close`, and its signing session. A close is no entry."""
+"""The rules for a mutual close by `option_simple_close`, and its signing session. A close is no entry.
+
+Any signed offer may be mined. A peer's `shutdown` is no reason for an offer of ours, since members cannot verify it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The rules for being paid: `accept`, what may become of an incoming HTLC, and when a preimage may be opened."""
+"""The rules for being paid: `accept`, what may become of an incoming HTLC, and when a preimage may be opened.
+
+Our settle shares the entry of `accept`, and is signed while the lock is opened. So a lock that does not open closes its
+channel: failing the HTLC would need a second commitment with the same number.
+"""
 
 from __future__ import annotations
 

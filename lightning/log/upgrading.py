@@ -1,4 +1,8 @@
-"""The entry that brings a log to the rules of this package. It is the first of a new wallet."""
+"""The entry that brings a log to the rules of this package. It is the first of a new wallet.
+
+A stored log of an earlier version cannot take it if more than n - w members hold an uncertified entry at that height.
+Its channels must then close by force.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Decides what a failed HTLC means for the next attempt. Every failure that is not final rules something out."""
+"""Decides what a failed HTLC means for the next attempt. Every failure that is not final rules something out.
+
+That holds only for the payment that failed. Others merely try a failed edge last, so one payment cannot block another.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Any number of processes may drive the same loop out. Each claim is stored before it is broadcast. Only the first
 also waits for the state store, and no step blocks for that.
+
+Once a claim is stored, the preimage counts as public, and no cancellation, freeze or silent host stops the claim.
+Anybody can pay the lockup's script, so a bad output ends nothing early.
 """
 
 from __future__ import annotations

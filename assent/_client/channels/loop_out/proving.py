@@ -1,4 +1,7 @@
-"""Shows the members that the coins of loop outs came back, until each has signed a receipt."""
+"""Shows the members that the coins of loop outs came back, until each has signed a receipt.
+
+The coin stays reserved until then, because a member that has not seen it unspent keeps the debt.
+"""
 
 from __future__ import annotations
 

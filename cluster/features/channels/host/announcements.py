@@ -1,4 +1,7 @@
-"""Keeps the addresses that the peers of a wallet's channels have signed, so that one that moves is found."""
+"""Keeps the addresses that the peers of a wallet's channels have signed, so that one that moves is found.
+
+The address from which a peer has called is never called back, since it may be a proxy's.
+"""
 
 from __future__ import annotations
 

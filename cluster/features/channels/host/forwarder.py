@@ -1,6 +1,8 @@
 """Takes each forward through the log: `forward`, the members' verdicts, our HTLC, and the failure if there is one.
 
 The next step follows from the certified state and the stored onion, so a restart loses only verdicts and timers.
+
+No list of past onions is kept. A peer that replays one offers its amount again, and may learn which route it takes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Signs and stores the wallet's invoices, and tells their clients when they are paid."""
+"""Signs and stores the wallet's invoices, and tells their clients when they are paid.
+
+Only the host enforces a cancellation, so a client keeps asking about a cancelled invoice.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Finds out whether the members and the peer would agree to a channel. It uses no book, key index or record."""
+"""Finds out whether the members and the peer would agree to a channel. It uses no book, key index or record.
+
+The peer gets an offer with discarded keys, which is then withdrawn. An odd TLV record marks it, so that an Assent peer
+uses no book for it either.
+"""
 
 from __future__ import annotations
 

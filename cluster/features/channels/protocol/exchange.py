@@ -1,4 +1,8 @@
-"""What a channel wallet's members tell each other. They also send states, `Publish` and `ShowRevocation`."""
+"""What a channel wallet's members tell each other. They also send states, `Publish` and `ShowRevocation`.
+
+Members check no release among themselves, or a 3-of-4 that is split two and two could not exit. So these messages
+change only with the version of the log's rules.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The further conditions under which a member approves a new channel on mainnet. None of them stops a close."""
+"""The further conditions under which a member approves a new channel on mainnet. None of them stops a close.
+
+Each member counts the others' backends itself, since the refusal of a member without one would not stop w others.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Machines that are all restored from one copy see such a payment in a commitment that they have since revoked. They
 cannot tell that from a power cut, and waiting loses nothing. Accepted and forwarded HTLCs are never held back.
+
+A hostile peer can end the wait by signing a newer commitment, so it protects only while the peer is honest or away.
 """
 
 from __future__ import annotations

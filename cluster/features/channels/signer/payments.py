@@ -1,4 +1,8 @@
-"""A member's verdicts on payments through channels. Each is an ordinary request, which is booked and never signed."""
+"""A member's verdicts on payments through channels. Each is an ordinary request, which is booked and never signed.
+
+Members do not check an invoice's expiry or a freeze again at the HTLC: one that refused a valid entry could block the
+log, and the host could have sent the payment earlier.
+"""
 
 from __future__ import annotations
 
