@@ -56,7 +56,12 @@ def mentioned(page: str) -> list[str]:
 
 # test_policy_recipes.py and test_public_settings.py load these pages' excerpts, and run them.
 MERGED = "write-a-policy.md", "sell-a-page.md"
-PROFILES = [(page, text) for page in PAGES if page not in MERGED for text in blocks(page, "yaml")]
+PROFILES = [
+    (page, text)
+    for page in PAGES
+    for text in blocks(page, "yaml")
+    if page not in MERGED or text.startswith("schema:")
+]
 # The shop's guide names this example, which begins with a comment.
 SHOP_SIGNER = (CONFIGS.parent / "examples/shop-signer.yaml").read_text(encoding="utf-8")
 PROFILES.append(("shop-signer.yaml", SHOP_SIGNER[SHOP_SIGNER.index("schema:") :]))
