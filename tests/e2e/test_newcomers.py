@@ -141,7 +141,7 @@ def test_a_change_that_cannot_be_made_prints_no_invitation(office: Office, words
 
 
 def test_a_wrong_code_and_a_second_use_change_nothing(office: Office) -> None:
-    inviter = office.types("home", "member", "replace", "ben", "--with", "cara")
+    inviter = office.types("home", "member", "add", "cara", "--as", "treasurer")
     invitation = invitation_on(inviter)
     newcomer = office.joins("cara", invitation)
     inviter_code, _ = codes_on(inviter, newcomer)
