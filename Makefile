@@ -32,7 +32,7 @@ SERVER :=
 TEST_OPTIONS = $(if $(WORKERS),-n $(WORKERS)) $(if $(PART),--part $(PART)) $(if $(NO_QUICK),--no-quick) $(PYTEST_ARGS)
 
 help:
-	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/guides/install.md)"
+	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/start/install.md)"
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
 	@echo "make test         the quick tests of every package; TIER=ci, all or soak runs more (CONTRIBUTING.md)"
 	@echo "make test-3.13    the vectors and the quick tests on Python 3.13, in an environment of their own"

@@ -24,12 +24,11 @@ nav:
       - start/README.md
       - start/concepts.md
       - start/tutorial.md
-      - start/manual-setup.md
+      - guides/start-and-join.md
   - Guides:
       - guides/README.md
       - Set up:
-          - guides/install.md
-          - guides/start-and-join.md
+          - start/install.md
           - guides/three-tiers.md
           - guides/pay-as-a-couple.md
           - guides/enterprise-3-of-5.md
@@ -37,7 +36,6 @@ nav:
           - guides/back-up.md
           - guides/your-own-node.md
           - guides/choose-a-scheme.md
-          - guides/co-sign-with-bitcoin-core.md
           - guides/inheritance.md
       - Pay:
           - guides/pay.md
@@ -49,9 +47,7 @@ nav:
           - guides/write-a-policy.md
       - Devices and members:
           - guides/on-a-phone.md
-          - guides/android-app.md
           - guides/air-gapped-signer.md
-          - guides/a-live-stick.md
           - guides/change-members.md
           - guides/replace-a-device.md
       - Lightning:

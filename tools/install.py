@@ -1,4 +1,4 @@
-"""`make install` installs or upgrades Assent for this user (docs/guides/install.md).
+"""`make install` installs or upgrades Assent for this user (docs/start/install.md).
 
 The new environment is built and tried beside the old one, and then takes its path, which service files name.
 """

@@ -1,4 +1,4 @@
-"""Run every command of docs/start/manual-setup.md with the installed wheel, and check the results."""
+"""Run every command of the manual set-up with the installed wheel, and then use the cluster."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from taproot import read_spend
 # Each block of the page has its own timeout. On a busy machine all of them take longer than a test may.
 pytestmark = pytest.mark.patient
 
-PAGE = REPOSITORY / "docs/start/manual-setup.md"
-
+PAGE = REPOSITORY / "docs/guides/start-and-join.md"
+CONTINUED = Path(__file__).with_name("tour_continued.md")
 
 START = next(block for block in blocks(PAGE) if "coordinator run" in block.text)
 
@@ -30,7 +30,7 @@ def start(tour: Tour, *names: str) -> None:
 def test_the_manual_setup_works_as_described(binaries: Path, tmp_path: Path) -> None:
     tour = Tour(tmp_path, binaries=binaries)
     try:
-        check_output([tour.run(block) for block in blocks(PAGE)])
+        check_output([tour.run(block) for block in (*blocks(PAGE), *blocks(CONTINUED))])
         check_signed_files(tmp_path)
         check_privacy(tmp_path, tour.words)
         check_resuming(tour)
@@ -39,7 +39,7 @@ def test_the_manual_setup_works_as_described(binaries: Path, tmp_path: Path) -> 
 
 
 def check_output(results: list[Ran]) -> None:
-    """Assert that the commands print what the page's text describes."""
+    """Assert that the commands print what the texts describe."""
 
     def output(command: str, occurrence: int = 0) -> str:
         ran = [ran for ran in results if command in ran.block.text][occurrence]
@@ -104,7 +104,7 @@ def check_resuming(tour: Tour) -> None:
 
 def test_the_wheel_contains_the_page(binaries: Path, tmp_path: Path) -> None:
     page = tmp_path / PAGE.name
-    page.write_text(Tour(tmp_path, binaries=binaries).assent("pages", "manual-setup").stdout)
+    page.write_text(Tour(tmp_path, binaries=binaries).assent("pages", "start-and-join").stdout)
     followed = list(blocks(page))
-    assert len(followed) > 20
+    assert len(followed) > 5
     assert followed == list(blocks(PAGE))

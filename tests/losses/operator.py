@@ -106,7 +106,7 @@ class Operator(Machines):
         """Everything goes to the owner's address, as on any day, once these people have said yes too."""
         self.lists_coins()
         if self.kind.cosigned:
-            export, _, sign, finish = steps("co-sign-with-bitcoin-core", "4. Pay", 4)
+            export, _, sign, finish = steps("choose-a-scheme", "Pay with a co-signer", 4)
             self.cosigns(export, sign, finish, self.client, *people)
         else:
             self.follow("replace-a-device", "Pay the coins to another", "", "", "", "", self.client)

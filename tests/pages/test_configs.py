@@ -179,37 +179,45 @@ def test_the_worst_day_with_a_device_stolen(roles: tuple[str, ...], most: dict[t
     assert found == most
 
 
-def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]) -> None:
-    text = (CONFIGS.parent / "docs/start/manual-setup.md").read_text(encoding="utf-8")
-    command, _, block = text.split("assent policy who-can ")[1].split("```")[:3]
-    assert run(["policy", "who-can", *(str(CONFIGS / name) for name in command.split())]) == 0
-    told = capsys.readouterr().out.splitlines()
-    shown = [line for line in block.splitlines()[1:] if line]
-    assert shown
-    assert [line for line in shown if line not in told] == []
+def test_who_can_tabulates_the_personal_set(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["policy", "who-can", *(str(CONFIGS / f"{role}.yaml") for role in PERSONAL)]) == 0
+    assert set(capsys.readouterr().out.splitlines()) >= {
+        "Pay friends",
+        "  up to               home       phone      offline",
+        "  1_000_000           alone      alone      owner",
+        "  10_000_000          alone      owner      owner",
+    }
 
 
-def test_the_page_shows_the_loss_that_locks_the_personal_set() -> None:
+def test_one_loss_locks_the_personal_set() -> None:
     nodes = tuple(Signer(role, role, shipped(file_of(role))) for role in PERSONAL)
     (remark,) = lint_node_losses(2, nodes, now_ms=NOW_MS)
-    assert remark.text in " ".join((GUIDES / "back-up.md").read_text(encoding="utf-8").split())
+    assert remark.text == (
+        "without home, no new payee can be paid anything (at phone, offline: never only offline and phone), and too "
+        "few policies can be loosened (at phone, offline: `change` needs the owner of home). Only the rescue is left"
+    )
 
 
-def test_the_pages_quote_what_is_computed() -> None:
-    """docs/guides/back-up.md and enterprise-3-of-5.md."""
-    pages = {
-        page: (GUIDES / f"{page}.md").read_text(encoding="utf-8") for page in ("back-up", "enterprise-3-of-5")
-    }
-    for page, roles, stolen in (("back-up", PERSONAL, "phone"), ("enterprise-3-of-5", ENTERPRISE, "cold")):
-        (loss,) = [
-            loss
-            for loss in surveyed(roles).losses
-            if (loss.stolen, str(loss.window), loss.place) == ((stolen,), "24h", "")
-        ]
-        total = f"{'' if loss.is_total_exact else 'at most '}{loss.total_sats:_}"
-        assert f"in 24h: {total}; to an address of his own: nothing" in pages[page]
-        assert f"burnt in fees: at most {loss.fees_sats:_}\n" in pages[page]
+def days_loss(roles: tuple[str, ...], stolen: str):
+    (loss,) = [
+        loss
+        for loss in surveyed(roles).losses
+        if (loss.stolen, str(loss.window), loss.place) == ((stolen,), "24h", "")
+    ]
+    return loss
+
+
+def test_a_thief_of_the_cold_node_burns_little_in_fees() -> None:
+    loss = days_loss(ENTERPRISE, "cold")
+    assert (loss.total_sats, loss.is_total_exact, loss.fees_sats) == (20 * BTC, True, 2_000_000)
+
+
+def test_the_backup_guide_quotes_what_is_computed() -> None:
+    page, loss = (GUIDES / "back-up.md").read_text(encoding="utf-8"), days_loss(PERSONAL, "phone")
+    total = f"{'' if loss.is_total_exact else 'at most '}{loss.total_sats:_}"
+    assert f"in 24h: {total}; to an address of his own: nothing" in page
+    assert f"burnt in fees: at most {loss.fees_sats:_}\n" in page
     (kept,) = [kept for kept in surveyed(PERSONAL).kept if kept.lost == ("phone",)]
     assert dict(kept.places)["friends"] == BTC
     shown = f"without phone: a stranger up to {BTC // 10:_}; friends up to {BTC:_}; rescue\n"
-    assert shown in pages["back-up"]
+    assert shown in page

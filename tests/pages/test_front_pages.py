@@ -18,7 +18,6 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES = (
     "README.md",
     "docs/reference/glossary.md",
-    "docs/start/manual-setup.md",
     "docs/guides/troubleshooting.md",
     "docs/start/tutorial.md",
 )

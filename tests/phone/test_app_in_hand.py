@@ -14,11 +14,12 @@ import pytest
 from android.desk import desk
 from e2e.joined import FRIEND, QUICK
 from e2e.terminals import Person
+from e2e.tour import REPOSITORY
 from handset.android import opens_link, pastes, stays_despite
 from handset.holding import STARTS_S, agree_to_rules, create_key, exchange_codes, pass_paper_check
 from handset.standin import SHELL
 from handset.tiers_reader import BTC, FEE, Reader, approves
-from losses.page import section, steps
+from pages.typed_commands import typed
 from worlds.btcd import program
 from worlds.pinned import poll
 from worlds.ports import free_port
@@ -145,11 +146,13 @@ def test_the_app_pays_in_each_tier_and_reconnects_to_a_restored_home(reader):
 
 
 def test_the_commands_of_the_checklist_need_the_phone(browser, tmp_path):
+    readme = (REPOSITORY / "phone/android/README.md").read_text(encoding="utf-8")
+    checklist = readme.partition("## Check it on your phone")[2].partition("\n## ")[0]
     start, regtest, pay = (
         [str(tmp_path / word) if word == "trial" else word for word in shlex.split(line)]
-        for line in steps("android-app", "Check it on your phone", 3)
+        for line in typed(checklist)
     )
-    [link] = re.findall(r"'(bitcoin:\S+)'", section("android-app", "Check it on your phone"))
+    [link] = re.findall(r"'(bitcoin:\S+)'", checklist)
     with ExitStack() as stack:
         owner = Person(tmp_path, "home")
 

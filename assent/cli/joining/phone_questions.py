@@ -70,7 +70,12 @@ a login, to http://127.0.0.1:{port}. Its address must not change. With Caddy:
 
 _FILES = """
 The certificate must come from an authority that phones trust, such as Let's
-Encrypt. The gateway will listen on every IPv4 interface of this machine."""
+Encrypt. The gateway will listen on every IPv4 interface of this machine.
+This gets one without an open port; point the name at this machine's address:
+
+    certbot certonly --manual --preferred-challenges dns -d home.example
+
+Assent's user must be able to read both files. It loads a renewal by itself."""
 
 _HOSTING = """
 On {network} this machine must not serve or publish the page: a thief who took it

@@ -50,7 +50,8 @@ class TerminalOwner:
         """Take any `name` that was given as an option. Raise UsageError unless stdin and stderr are terminals."""
         if not sys.stdin.isatty():
             raise UsageError(
-                "this command is interactive and needs a terminal; for scripts, see `assent pages manual-setup`",
+                "this command is interactive and needs a terminal; for scripts, see "
+                "`assent pages start-and-join#manual-set-up`",
                 code="no-terminal",
             )
         if not sys.stderr.isatty():

@@ -76,6 +76,12 @@ def test_a_sheet_says_what_it_lacks_and_shows_no_address_before_every_owner_has_
     assert "lacks the owners" in early and "bcrt1" not in early
 
 
+def test_one_command_writes_both_the_sheet_and_the_file(client, tmp_path):
+    sheet, file = tmp_path / "savings.html", tmp_path / "savings.json"
+    assert run(["backup", "show", "--sheet", str(sheet), "--out", str(file), "--datadir", client]) == 0
+    assert open_backup(sheet.read_bytes())[0] == open_backup(file.read_bytes())[0]
+
+
 def test_a_sheet_shows_the_day_in_its_backup(world):
     file = world.files["final"].read_bytes()
     assert json.loads(file)["made"] in sheet_html(file, "")
