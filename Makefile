@@ -253,7 +253,6 @@ lock: $(READY)
 
 docs: $(READY)
 	@$(PY) -m policy.explaining.reference > docs/reference/policy.md.new && mv docs/reference/policy.md.new docs/reference/policy.md
-	@$(PY) -m tools.messages_doc > docs/reference/messages.md.new && mv docs/reference/messages.md.new docs/reference/messages.md
 	@$(PY) -m tools.commands_doc > docs/reference/commands.md.new && mv docs/reference/commands.md.new docs/reference/commands.md
 	@$(PY) -m tools.config_doc > docs/reference/config.md.new && mv docs/reference/config.md.new docs/reference/config.md
 	@$(PY) -m tools.errors_doc > docs/reference/error-codes.md.new && mv docs/reference/error-codes.md.new docs/reference/error-codes.md

@@ -1,4 +1,8 @@
-"""Writes a client's payment records into tables of the wallet database, where they can be looked up quickly."""
+"""Writes a client's payment records into tables of the wallet database, where they can be looked up quickly.
+
+`scan_due` has a row from a takeover until the next sync. `clock_offset` and `deadline_shift` keep jumps of the clock
+out of deadlines.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The entries of a node's listing. Their fields are those of `assent node log --json`."""
+"""The entries of a node's listing. Their fields are those of `assent node log --json`.
+
+A request is dated when this node signed it, or else when it ended here, or else when it arrived. Its names, approvals
+and policy are those of that moment. A change or a reply is dated when this node learned of it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The sealed file that gives a standby the client's seed and settings, and the random code that opens it."""
+"""The sealed file that gives a standby the client's seed and settings, and the random code that opens it.
+
+The file is `assent/standby/1`, a nonce (24 bytes), and a `Handover` as a MessagePack map, encrypted with
+XChaCha20-Poly1305. The key is a tagged hash of the code, which has 160 random bits.
+"""
 
 from __future__ import annotations
 

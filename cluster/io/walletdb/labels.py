@@ -1,4 +1,7 @@
-"""Labels for addresses, coins and transactions, with BIP 329 import and export."""
+"""Labels for addresses, coins and transactions, with BIP 329 import and export.
+
+Change inherits the label of the coin that `coin_source` names. A row in `stale_sources` has that table filled again.
+"""
 
 from __future__ import annotations
 

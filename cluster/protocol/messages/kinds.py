@@ -1,7 +1,7 @@
 """The table of message kinds: the body, permitted senders, size limit and handling of duplicates for each.
 
 A message is `[header, body]` in MessagePack with positional arrays. It is accompanied by an Ed25519 signature
-over a domain tag and exactly these bytes. docs/reference/messages.md is generated from `KINDS`.
+over a domain tag and exactly these bytes.
 
 This module only declares. `cluster.protocol.messages.codec` checks encoding and signature, and the state machines check
 content.
@@ -293,7 +293,11 @@ class Kind(IntEnum):
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The kind, subject, sender, addressee and expiry of a message. Ids that do not apply are 32 zero bytes."""
+    """The kind, subject, sender, addressee and expiry of a message. Ids that do not apply are 32 zero bytes.
+
+    `sequence` rises within one `boot_id`, and may have gaps. A number that was seen before marks a replay.
+    In a `Bundle` or `BundleAnswer`, `session_id` is the wallet's share epoch, or zeros until the first resharing.
+    """
 
     version: Count
     kind: Kind
@@ -336,8 +340,7 @@ Body = (
 class KindRule(Struct, frozen=True):
     """The rules for one kind of message: its body type, size limit in bytes (`cap`) and permitted sender roles.
 
-    Two fields only feed the docs. `durable` says what is stored before sending. `repeat` says how a duplicate
-    is handled.
+    Two fields are only for readers: `durable` says what is stored before sending, and `repeat` what a duplicate does.
     """
 
     body: type[Body]

@@ -1,4 +1,7 @@
-"""The request to sign a text with some of a wallet's addresses (BIP 322). A `Request` carries it in place of a PSBT."""
+"""The request to sign a text with some of a wallet's addresses (BIP 322). A `Request` carries it in place of a PSBT.
+
+It is `MAGIC` and the MessagePack array `[text, [[branch, index], ...]]`. Its result is `MAGIC` and the witnesses.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Splits bytes into a series of QR code texts, `ASSENT1/SERIES/part/of/checksum/data`, and joins them again."""
+"""Splits bytes into a series of QR code texts, `ASSENT1/SERIES/part/of/checksum/data`, and joins them again.
+
+A reader skips white space, `>`, `=`, backslashes, bytes outside ASCII and unknown series.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 The app trusts no certificate authority. It compares the key with the pin in the gateway's address. The key derives
 from the coordinator's seed, so the pin is the same during pairing, after a restart and after a recovery.
+
+The file holds the pin as 50 digits in base 36 and a newline, and the gateway writes it again when it starts.
 """
 
 from __future__ import annotations

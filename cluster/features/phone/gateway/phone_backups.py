@@ -1,6 +1,8 @@
 """Encrypted phone backups, which the gateway stores in case a phone loses its own storage.
 
 The gateway cannot decrypt them.
+
+Each file is a ticket of 16 bytes, and then the phone's data in MessagePack.
 """
 
 from __future__ import annotations

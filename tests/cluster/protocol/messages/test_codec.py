@@ -59,7 +59,6 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter, CharterMember
 from policy.judging import tags as policy_tags
 from taproot import REFUSALS
-from tools import messages_doc
 
 ALICE, BOB = TestIdentity("alice"), TestIdentity("bob")
 CLUSTER = b"\x05" * 32
@@ -291,11 +290,6 @@ def test_every_kind_has_a_rule() -> None:
         assert rule.body.__doc__
         assert rule.durable
         assert rule.repeat
-
-
-def test_the_page_about_messages_is_up_to_date() -> None:
-    page = Path(__file__).parents[4] / "docs/reference/messages.md"
-    assert page.read_text(encoding="utf-8") == messages_doc.page(), "run `make docs`"
 
 
 @pytest.mark.parametrize("size", [100, 5000])
