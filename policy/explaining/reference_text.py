@@ -306,6 +306,7 @@ Deny rules, tiers, grants, budgets, intents and freezes all apply.
   With `per: kind` it counts them apart, and a member allows the same part of it for payments as of a cap.
 - A grant replaces an owner's approval only for a fee cap of at most 10sat plus 3%.
   In a 3-of-4, a payment without one member uses 1.5 times its amount of the grant.
+- A rejection covers every order for the same payment hash, and an approval only the order that was shown.
 - Once an offer has had a grant, a payment to it that no grant covers also asks the owner.
 - Allow an offer by its own name, because naming the signer of its invoice as `node:KEY` approves nothing.
 

@@ -297,6 +297,7 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     `sequence` rises within one `boot_id`, and may have gaps. A number that was seen before marks a replay.
     In a `Bundle` or `BundleAnswer`, `session_id` is the wallet's share epoch, or zeros until the first resharing.
+    In a `HeadReply`, it is the sender's roster epoch, or zeros in the first.
     """
 
     version: Count
