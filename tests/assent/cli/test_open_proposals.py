@@ -15,6 +15,7 @@ from assent.cli.commands import run
 from assent.node import Node
 from assent_migrations.ready_policies import as_in_15
 from cluster.signer.node.owner_commands import Answer
+from policy.profile.named_wallets import NamedWallet
 
 ALLOW = ("policy", "allow", ACME, "--name", "acme", "--yes", "--timeout", "1s", *PASS)
 
@@ -41,6 +42,19 @@ def says(capsys):
         return "".join(capsys.readouterr())
 
     return command
+
+
+def test_another_wallet_is_proposed_by_its_name_and_listed_with_its_id(make, says):
+    home = make()
+    hot = home.world.make_wallet(1, "hot")
+    with home.running():
+        says("policy", "allow", "wallet:hot", "--yes", "--timeout", "1s", *PASS, exits=5)
+        assert "wallet:hot" not in says("policy", "show")
+    home.world.run(ms=6_000)
+    home.world.advance(COOLDOWN_MS)
+    home.world.run(ms=11_000)
+    with home.running():
+        assert f"- {NamedWallet(hot.wallet_id, 'hot')}" in says("policy", "show")
 
 
 def test_a_payee_that_this_node_has_added_stays_in_view_for_the_others(make, says):
