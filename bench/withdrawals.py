@@ -19,10 +19,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from statistics import median
+from types import SimpleNamespace
 from unittest import mock
 
+from btclib.block.block_header import BlockHeader
+from btclib.p2p import GetData, InventoryType
 from worlds import btcd
-from worlds.core_peer import TRICKLE_S
+from worlds.core_peer import TRICKLE_S, CorePeer
+from worlds.paper_peer import a_chain, a_filter
 from worlds.slow_link import SlowLink
 
 from assent._client.datadir.records import wallets_of_client
@@ -34,11 +38,12 @@ from assent._client.syncing.state import KnownWallet, synced_wallet
 from assent.cli.known_wallet import known_wallet
 from assent.demo.local_cluster import CLIENT
 from assent.events import ignore
-from bench.core_like import FundingPeer
+from bench.blocks import Blocks, Transaction, transaction
 from bench.living import THRESHOLD
 from bench.service import COINS, Exchange, cpu_ms, exchange, served, start_with_wallet
 from bench.speed import BenchCluster, Row
 from bench.table import Table
+from chain.headed import double_sha256
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened, unseal_seed
@@ -48,6 +53,8 @@ from taproot import Network, WalletPath, script_to_address
 ROUND_TRIP_S = 0.08
 TURNS = 3
 STRANGER = script_to_address(b"\x00\x14" + bytes(range(20)), Network.REGTEST)
+
+_COINS_IN_A_BLOCK = 500
 
 
 @contextmanager
@@ -210,3 +217,36 @@ def tables(names: Sequence[str] = tuple(ROWS)) -> Iterator[Table]:
         rows=tuple(rows),
         has_failed=any(cells[-1] == "MISSED" for cells in rows),
     )
+
+
+# The tests' peer that answers as Bitcoin Core does, over blocks that are cheap to make. It checks no signature.
+
+
+class FundingPeer(CorePeer):
+    """A Core-like peer that mines coins for a wallet."""
+
+    def __init__(self) -> None:
+        super().__init__(a_chain([]))
+        self._chain = Blocks(int(time.time()) - 3_600)
+        self._mine([])
+
+    def give(self, scripts: Sequence[bytes]) -> None:
+        """Pay each script a coin of a different amount, and mine until they are final."""
+        outputs = [(script, 2_000_000 + 37 * number) for number, script in enumerate(scripts)]
+        for first in range(0, len(outputs), _COINS_IN_A_BLOCK):
+            self._mine([transaction([(self._chain.tip, 0)], outputs[first : first + _COINS_IN_A_BLOCK])])
+        for _ in range(6):
+            self._mine([])
+
+    def _mine(self, txs: Sequence[Transaction]) -> None:
+        self._chain.mine(txs)
+        scripts = {script for tx in txs for script, _ in tx.outputs}
+        self.filters.append(a_filter(self._chain.tip[::-1], list(scripts)))
+        self.heads.append(double_sha256(double_sha256(self.filters[-1]) + self.heads[-1][::-1])[::-1])
+        self.blocks.append(SimpleNamespace(header=BlockHeader.parse(self._chain.raw[-1][:80])))
+
+    def _manner(self, state: dict[str, bool], command: str, payload: bytes) -> list[tuple[str, bytes]]:
+        items = GetData.parse(payload).items if command == "getdata" else ()
+        if items and items[0].type_code == InventoryType.MSG_WITNESS_BLOCK:
+            return [("block", self._chain.raw[self._at(item.hash) - 1]) for item in items]
+        return super()._manner(state, command, payload)

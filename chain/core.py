@@ -6,12 +6,14 @@ Nothing is stored in Bitcoin Core: no wallet is needed, created or changed there
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
+from http.client import HTTPConnection
 from pathlib import Path
 from statistics import median
-from typing import Any
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 from chain.blocks import transactions
 from chain.connection import parsing_reply
@@ -19,9 +21,14 @@ from chain.connector import DIRECT, Connector
 from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import Server
-from chain.rpc_transport import transport_for
 from chain.source import SILENT, ChainFault, ChainTx, NoEvidence, NotTaken, Reporter, Step, Tip
+from chain.tls import client_context
 from taproot import Network, OutPoint
+
+if TYPE_CHECKING:
+    from urllib.request import Request
+
+    from bitcoin_core_rpc import HttpTransport
 
 _FILTERS_AT_ONCE = 12
 """Filters per RPC batch. A reply may have 8 MB; in hex, a usual filter has 50 kB and the largest possible 600 kB."""
@@ -324,3 +331,28 @@ def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tu
         coins.setdefault(key, {})[vout] = bytes.fromhex(utxo["scriptPubKey"]), sats
     for (height, txid, minted), outputs in coins.items():
         yield height, ChainTx.from_utxos(txid, outputs, minted=minted)
+
+
+# Carries the HTTP requests of Bitcoin Core's RPC through a SOCKS5 proxy, which its client library cannot do.
+
+
+def transport_for(url: str, connector: Connector) -> HttpTransport:
+    """Return the function that sends HTTP requests to the RPC server at `url`, via the SOCKS5 proxy if needed."""
+    from bitcoin_core_rpc import DEFAULT_MAX_BODY_SIZE, urlopen_transport
+
+    parts = urlsplit(url)
+    secure = parts.scheme == "https"
+    host, port = parts.hostname or "", parts.port or (443 if secure else 80)
+    if not connector.proxy_for(host):
+        return urlopen_transport
+
+    def transport(request: Request, timeout_s: float) -> tuple[int, bytes]:
+        with closing(HTTPConnection(host, port)) as connection:
+            connection.sock = connector.connect(host, port, connector.timeout_s(host, timeout_s))
+            if secure:
+                connection.sock = client_context().wrap_socket(connection.sock, server_hostname=host)
+            connection.request("POST", request.selector or "/", request.data, dict(request.header_items()))
+            reply = connection.getresponse()
+            return reply.status, reply.read(DEFAULT_MAX_BODY_SIZE + 1)  # the library refuses a longer one
+
+    return transport

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from contextlib import suppress
 
@@ -19,7 +20,6 @@ from assent.cli.owner import offer_to_date_budgets
 from assent.cli.process_log import with_log_format
 from assent.cli.service_configure import configure
 from assent.cli.service_install import service_install
-from assent.cli.service_openapi import openapi
 from assent.cli.service_resume import resume
 from assent.events import Event, Level
 from assent.log import FORMAT_VARIABLE, Log
@@ -35,6 +35,26 @@ _with_background = click.option(
     is_flag=True,
     help="Return to the shell once everything is ready, and log to run.log in the data directory.",
 )
+
+
+# `assent service openapi`: print the description of the HTTP API.
+
+
+@click.command()
+@common
+def openapi(call: Call) -> None:
+    """Print the OpenAPI 3.1 document of the wallet service's HTTP API.
+
+    This needs neither a data directory nor the extra `http`. `assent pages api` shows how to use the API.
+
+    \b
+    Examples:
+      assent service openapi > assent.openapi.json
+    """
+    from assent.http.openapi import openapi_document
+
+    document = openapi_document()
+    call.output.give(document, json.dumps(document, indent=2))
 
 
 @click.command("run")

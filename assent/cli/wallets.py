@@ -11,14 +11,14 @@ from assent._client.datadir.wallet_list import list_wallets
 from assent._client.datadir.wallets import known_thresholds, scan_advice, shown_wallet, verify_descriptor
 from assent._client.syncing.chain_position import chain_position
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
 from assent.cli.options import key_index_option, keygen_expires_option, keygen_timeout_option, members_option
 from assent.cli.wallet_list import wallets
 from assent.cli.wallet_move import move
-from assent.cli.wallet_refresh import refresh
-from assent.cli.wallet_retire import reopen, retire
 from assent.events import Level
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
+from cluster.process.config import read_config
 from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
 from cluster.protocol.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, wallet_policy, without_musig
@@ -26,6 +26,101 @@ from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, wallet_poli
 __all__ = ["descriptor", "wallet"]
 
 _FORMATS = ("words", "core", "descriptor", "bip388")
+
+_wallet_option = click.option("--wallet", required=True, metavar="NAME", help="The old wallet.")
+
+
+# `assent wallet retire` and `assent wallet reopen`: stop handing out a wallet's addresses, or go on.
+
+
+@click.command(short_help="Mark a wallet as moved, so that its addresses are no longer handed out.")
+@common
+@passphrase_options
+@_wallet_option
+def retire(call: Call, *, wallet: str) -> None:
+    """Mark a wallet as moved, so that its addresses are no longer handed out. It can still pay.
+
+    A node's mark cannot be undone. Once two of the wallet's nodes have marked it, every client and till stops.
+    On a client or till, it stops only that one. Nodes mark a wallet by themselves when `assent wallet move` makes its
+    successor, but not after --to.
+
+    \b
+    Examples:
+      assent wallet retire --wallet savings
+    """
+    from assent._client.moving.retiring import retire_wallet
+    from assent.cli.owner import owner_signer
+    from assent.node import Node
+
+    datadir = call.locate()
+    if read_config(datadir).role == "node":
+        node = Node(datadir)
+        node.mark_moved(wallet, owner_signer(call, node))
+        if (client := call.locate("client")).path != datadir.path:  # it hands out this device's addresses
+            retire_wallet(client, wallet)
+        text = (
+            f"this node has marked wallet {wallet} as moved; other clients and tills stop once two nodes have"
+        )
+    else:
+        retire_wallet(datadir, wallet)
+        text = f"this device hands out no more addresses of wallet {wallet}"
+    call.output.give({"wallet": wallet, "is_moved": True}, text)
+
+
+@click.command(short_help="Hand out addresses of a moved wallet again, on this client or till.")
+@common
+@passphrase_options
+@_wallet_option
+def reopen(call: Call, *, wallet: str) -> None:
+    """Hand out addresses of a moved wallet again, on this client or till only.
+
+    Do this only if no share of the wallet was stolen. `assent wallet retire` on this client or till undoes it.
+
+    \b
+    Examples:
+      assent wallet reopen --wallet savings
+    """
+    from assent._client.moving.retiring import reopen_wallet
+    from assent.cli.client import client_datadir
+
+    reopen_wallet(client_datadir(call), wallet)
+    call.output.talk("whoever has enough of its old shares can spend what is paid to it", Level.WARNING)
+    call.output.give({"wallet": wallet}, f"this device hands out addresses of wallet {wallet}")
+
+
+# `assent wallet refresh`. The work is imported late, so that the other wallet commands start fast.
+
+
+@click.command(short_help="Deal new shares of the same key to the same nodes.")
+@common
+@passphrase_options
+@click.option("--wallet", default="", help="Wallet name (default: every wallet that can get new shares).")
+@threshold_option
+@spare_option
+@unreviewed_option
+@yes_option
+def refresh(
+    call: Call, *, wallet: str, threshold: int, spares: tuple[str, ...], accept_unreviewed: bool, yes: bool
+) -> None:
+    """Propose to deal new shares of the same key to the same nodes. Run this on a node or an approver's device.
+
+    The addresses stay. It changes the threshold, makes a share that leaked without its seed phrase useless beside the
+    new ones, and restarts a change of nodes that is stuck. The other owners then run `assent member approve`.
+
+    Old seed phrases and an old backup give the old shares for ever, so as many of them as the old threshold still
+    spend everything. After a theft, use `assent wallet move`.
+
+    \b
+    Examples:
+      assent wallet refresh
+      assent wallet refresh --wallet savings --threshold 3
+    """
+    from assent._device.members.node_changes import Cluster, refreshment
+    from assent.cli.member.voting import as_voter, propose
+
+    with as_voter(call) as voter:
+        edits = refreshment(Cluster.at(voter), wallet, threshold, spares)
+        propose(call, voter, edits, yes=yes, accept_unreviewed=accept_unreviewed)
 
 
 @click.command()

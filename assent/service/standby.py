@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import time
 from concurrent.futures import Future
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
+from threading import Thread
 
 from assent._client.keeping import may_drive, uses_store
 from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.settings.service_config import read_service_config
+from assent._client.stored_log.faults import explained
+from assent._client.stored_log.remote import Remote
 from assent._client.stored_log.role import Role, read_role, standby_text
 from assent._client.takeover.starting import begin
 from assent._device.monitoring.service_status import ServiceStatus, StoreContact
 from assent.events import Event, Progress
 from assent.service.tasks import TaskThread
-from assent.service.writer_watch import WriterWatch
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import Reply, Request
@@ -23,6 +26,9 @@ from cluster.protocol.keys.seed import Keys
 __all__ = ["Standby"]
 
 _LONGEST_RETRY_S = 10.0
+
+_LOOK_EVERY_S = 15.0
+_SILENT_S = 60.0
 
 
 class StandingBy(Event, frozen=True):
@@ -94,3 +100,45 @@ class Standby:
             trouble = ServiceTrouble.of("state store", error)
             self._contact = StoreContact(False, trouble.code, trouble.reason)
             self._retry.report(self._progress, trouble)
+
+
+# Lets a standby see whether the store answers, and whether the writer still writes to it every few seconds.
+
+
+class WriterWatch:
+    """Only reads the store. `contact` is the result of the last look."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
+        self._progress, self._datadir, self._keys = progress, datadir, keys
+        self._version: int | None = None
+        self._since_s = 0.0
+        self.contact = StoreContact()
+
+    def start(self) -> None:
+        """Start the thread, which runs until the process ends."""
+        Thread(target=self._run, name="writer watch", daemon=True).start()
+
+    def step(self, now_s: float) -> None:
+        """Read the version of the store's head, over a new connection, so that the login is tested too."""
+        try:
+            with closing(Remote.open(self._datadir, self._keys)) as remote, explained(remote.store.where):
+                version = remote.head_version()
+        except Exception as error:
+            trouble = ServiceTrouble.of("state store", error)
+            if trouble.code != self.contact.code:
+                self._progress(trouble)
+            self._version = None  # the writer cannot be blamed for this time
+            self.contact = StoreContact(code=trouble.code, trouble=trouble.reason)
+            return
+        is_silent = self.contact.is_writer_silent
+        if version != self._version:
+            is_silent = None if self._version is None else False
+            self._version, self._since_s = version, now_s
+        elif now_s - self._since_s >= _SILENT_S:
+            is_silent = True
+        self.contact = StoreContact(is_writer_silent=is_silent)
+
+    def _run(self) -> None:
+        while True:
+            self.step(time.monotonic())
+            time.sleep(_LOOK_EVERY_S)

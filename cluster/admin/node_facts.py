@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import asdict, replace
 
+from cluster.admin.dates import local_date
 from cluster.admin.facts import grant_facts, is_drill_due
 from cluster.admin.member_replies import SPLIT_ADVICE
 from cluster.admin.replies import BackupFile, GrantLeftHere, GrantShown
-from cluster.admin.restored_holds import restored_holds
 from cluster.admin.status_replies import (
     Alarm,
     ChainShown,
@@ -20,6 +20,7 @@ from cluster.admin.status_replies import (
     PeerShown,
     Quarantined,
     Receipt,
+    RestoredHold,
 )
 from cluster.admin.verbs import controlled
 from cluster.admin.wallet_facts import wallet_facts
@@ -32,6 +33,8 @@ from cluster.protocol.members.history import History
 from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.records.holds import HoldRestored
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.backup import backup_of, write_backup
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules
@@ -57,6 +60,9 @@ __all__ = [
     "replaced_here",
     "wallet_of_node",
 ]
+
+_SHOWN_MS = 7 * 86_400_000
+"""How long a decision that was applied again is shown. A policy that the node lacks is shown until one is set."""
 
 
 def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> NodeWallet:
@@ -251,3 +257,50 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
         backup, plan.made_ms, swaps, channels, sealed_settings(node, plan), rules_of(node, plan)
     )
     return BackupFile(plan.charter.name, plan.stage, file.decode())
+
+
+# Tells the owner of a restored node which of their decisions it has applied again, and what to do.
+
+
+def restored_holds(node: Node, now: Now) -> Iterator[RestoredHold]:
+    """Yield the holds that a node has got back, except those about wallets that it lacks or members who have left."""
+    for restored in node.judge.restored.by_id.values():
+        kind = restored.hold.kind
+        is_shown = kind is HoldKind.POLICY or now.wall_ms < restored.at_ms + _SHOWN_MS
+        if is_shown and (about := _name(node, restored)) is not None:
+            yield RestoredHold(kind, about, restored.signed_ms, *_words(restored, about))
+
+
+def _name(node: Node, restored: HoldRestored) -> str | None:
+    subject = restored.subject
+    match restored.hold.kind:
+        case HoldKind.SUSPENSION:
+            return node.roster.name_of(subject) if node.roster.standing(subject).may_act else None
+        case HoldKind.REVOKED_GRANT:
+            return subject.hex()[:16]
+        case HoldKind.POLICY if subject == NO_WALLET:
+            return ""
+    wallet = node.keygen.wallets.get(subject)
+    return None if wallet is None else wallet.charter.name
+
+
+def _words(restored: HoldRestored, name: str) -> tuple[str, str]:
+    """Return what happened, and what the owner can do."""
+    when = f" on {local_date(restored.signed_ms, with_zone=True)}" if restored.signed_ms else ""
+    again = f"again, because this restored node had lost that decision, which was made{when}"
+    match restored.hold.kind:
+        case HoldKind.FREEZE:
+            return f"wallet {name} is frozen {again}", f"`assent thaw --wallet {name}` ends the freeze"
+        case HoldKind.SUSPENSION:
+            return f"{name} is suspended {again}", f"`assent member resume {name}` ends that after a delay"
+        case HoldKind.REVOKED_GRANT:
+            return (
+                f"grant {name} is revoked {again}",
+                "if you want it back, add a new one with `assent grant make`",
+            )
+    scope = f" for wallet {name}" if name else ""
+    digest = "" if restored.hold.digest is None else f" {restored.hold.digest.hex()[:16]}"
+    return (
+        f"this restored node lacks the policy{digest} that you set{scope}{when}, so it asks you about every payment",
+        f"set that policy, or the present one again, with `assent policy set FILE{name and f' --wallet {name}'}`",
+    )

@@ -74,7 +74,7 @@ class PaymentRecords:
 
 
 class PaymentDesk:
-    """The coordinator's side of `cluster.features.channels.host.desk.Desk`."""
+    """The coordinator's side of `cluster.features.channels.host.context.Desk`."""
 
     def __init__(
         self,

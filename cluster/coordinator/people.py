@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from cluster.coordinator.air_gap import air_gap_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
 from cluster.coordinator.keygens import Keygens
@@ -19,7 +18,7 @@ from cluster.coordinator.news import send_proposal
 from cluster.coordinator.node_calls import traffic_of
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.send_queues import SendQueues
-from cluster.coordinator.signing_replies import SigningReplies
+from cluster.coordinator.signing_replies import SigningReplies, air_gap_of
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.rejections import rejections_of
 from cluster.protocol.board.statements import Kept

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from cluster.coordinator.air_gap import air_gap_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
@@ -18,11 +17,14 @@ from cluster.protocol.messages.kinds import (
     Status,
 )
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.status import AirGap
 from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.wallets.charter import Charter
 
 REPORTS_AT_ONCE, REPORT_EVERY_MS = 32, 100
 """The rate at which a client is sent unasked reports on older requests that stay open."""
+
+_OVER_A_DAY_MS = 25 * 3_600_000
 
 
 class SigningReplies:
@@ -104,3 +106,17 @@ class SigningReplies:
         if self._presence.mismatched(node):
             return "version-mismatch"
         return "online" if self._presence.online(node, now.monotonic_ms) else "unreachable"
+
+
+# Tells nodes and clients which of a request's signers are air-gapped, so that their screens ask for a round trip.
+
+
+def air_gap_of(job: Job, presence: Presence, now: Now) -> AirGap | None:
+    """Return the request's signers that answer by bundles and are not connected now, or None if there are none."""
+    away = [node for node in job.nodes if node in presence.air_gapped]
+    away = [node for node in away if not presence.online(node, now.monotonic_ms)]
+    if not away or job.subject.is_channel_payment:
+        return None
+    # Only `--offline` gives a draft both a lock time and a long life.
+    is_chosen = job.subject.spend.locktime > 0 and job.expires_at_ms - job.made_at_ms > _OVER_A_DAY_MS
+    return tuple(sorted(job.subject.wallet.charter.participants(away))), is_chosen

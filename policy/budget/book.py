@@ -8,23 +8,52 @@ confirm share no coin, so they are filed under different outpoints and each coun
 any subset of the spends (per recipient, requesting client or grant).
 
 A book may omit old spends. Its totals are then correct only for windows, grants and intents that include no
-omitted spend. It looks up earlier payees and replaced spends through `policy.budget.older`.
+omitted spend. It looks up earlier payees and replaced spends through `Older`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from policy.budget.bookings import WALLET, Booked, Booking, Scope, Usage
 from policy.budget.ledger import Ledger
-from policy.budget.older import NOTHING_OLDER, Older
 from policy.budget.series import Series
 from taproot import OutPoint
 
 if TYPE_CHECKING:
     from policy.budget.tally import Tally
+
+
+# The interface through which an in-memory spending ledger looks up the old spends that it has not loaded.
+
+
+class Older(Protocol):
+    """Looks up old signed spends that the in-memory spending ledger has not loaded, newest first.
+
+    Results may include spends that are in memory too. Missing a spend can only make the policy stricter.
+    """
+
+    def using(self, outpoint: OutPoint) -> Iterable[Booking]:
+        """Return the ledger entries of old spends that use `outpoint`."""
+
+    def paying(self, script_pubkey: bytes) -> Iterable[Booking]:
+        """Return the ledger entries of old spends that pay `script_pubkey`."""
+
+
+class _NothingOlder:
+    """A lookup of old spends that finds none, for a ledger that is entirely in memory."""
+
+    def using(self, outpoint: OutPoint) -> Iterable[Booking]:
+        return ()
+
+    def paying(self, script_pubkey: bytes) -> Iterable[Booking]:
+        return ()
+
+
+NOTHING_OLDER: Older = _NothingOlder()
+"""The default lookup of old spends. It finds none, which suits a ledger that is entirely in memory."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from policy.exposure.places import layers
 from policy.judging.condition import CHAIN
+from policy.judging.heights import CHECKPOINTS
 from policy.judging.registry import RULES
 from policy.judging.when_people import heeds
 from policy.linting.budgets import budgets
@@ -19,16 +21,20 @@ from policy.linting.offline import offline
 from policy.linting.remarks import NOTHING_KNOWN, Known, Remark, Severity
 from policy.linting.routing import without_witnesses
 from policy.linting.rules import GET_THE_CHAIN, no_source, rules, rules_in
-from policy.linting.swaps import swaps
 from policy.linting.tiers import tiers
 from policy.profile.actions import Action
 from policy.profile.profile import Profile
 from policy.profile.proof_rule import proof_tiers
+from policy.profile.swap_limits import BLOCK_MS
+from policy.profile.values import Destinations, is_lightning
 from policy.profile.wording import duration
+from taproot.spend import Network, node_of, offer_of
 
 __all__ = ["Known", "Remark", "Severity", "lint", "pitfalls"]
 
 _SHORT_COOLDOWN_MS = 3_600_000
+
+_USUAL_BLOCKS = 1_008
 
 
 def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
@@ -122,3 +128,46 @@ def _change(profile: Profile, _known: Known) -> Iterator[Remark]:
             rule.line, "change.cooldown", f"is only {duration(rule.cooldown_ms)}, too short to notice and cancel",
             "write hours or days, such as `cooldown: 24h`",
         )  # fmt: skip
+
+
+# Lint checks for Lightning invoices: payees that cannot be paid, and node keys shared by several payees.
+
+
+def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
+    """Yield remarks on the profile's Lightning payees and swap limits."""
+    limits, root = profile.swaps, list(layers(profile))[-1]
+    paid = [
+        (clause.line, f"tiers[{number}].when.{clause.key}", clause.value.scripts)
+        for number, tier in enumerate(profile.tiers)
+        for clause in tier.clauses
+        if isinstance(clause.value, Destinations) and not (tier.then.refuse or tier.then.freeze)
+    ]
+    for line, path, payees in paid:
+        if not profile.channel_rules and any(map(offer_of, payees)):
+            text = "names an offer, which only a wallet with channels can pay"
+            yield Remark.warning(line, path, text, "name it in the channel wallet's policy")
+        elif root.swaps is None and not profile.channel_rules and any(map(is_lightning, payees)):
+            yield Remark.warning(
+                line,
+                path,
+                "names invoices, but swaps are not enabled",
+                f"write `limits.swaps` in `{root.name}`",
+            )
+        if any(map(node_of, payees)):
+            text = "names a Lightning node: if it is a custodian's, any of its customers can be paid"
+            yield Remark.warning(line, path, text, "list only nodes that their payees run themselves")
+    if limits is None:
+        return
+    if root.swaps is None:
+        yield Remark.warning(
+            limits.line, "limits.swaps", f"allows nothing: `{root.name}` has none", "write it there"
+        )
+    if known.wallet is not None and 2 * known.wallet.t <= known.wallet.n:
+        text = f"two quorums of a {known.wallet.t}-of-{known.wallet.n} can each pay the same invoice"
+        yield Remark.warning(limits.line, "limits.swaps", text, "pay invoices only within a small budget")
+    if limits.timeout_ms < _USUAL_BLOCKS * BLOCK_MS:
+        text = f"is less than the {_USUAL_BLOCKS:_} blocks that providers usually require"
+        yield Remark.note(limits.line, "limits.swaps.timeout", text, "write `14d`")
+    if profile.network not in {Network.REGTEST, *CHECKPOINTS} and root.oracles is None:
+        text = f"needs a chain backend on {profile.network.value}"
+        yield Remark.note(limits.line, "limits.swaps", text, "configure one (`chain` in config.yaml)")

@@ -13,7 +13,7 @@ from worlds.started import RESCUE
 
 from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
-from assent.cli.joining.terms import _policy_words
+from assent.cli.joining.entering import _policy_words
 from assent_migrations.ready_policies import as_in_14
 from cluster.admin.member_reviews import ChangeReview
 from cluster.admin.node_changes import node_change

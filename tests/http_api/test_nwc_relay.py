@@ -32,7 +32,7 @@ from assent._client.tokens import tokens
 from assent._client.tokens.connections import AppLimits, Connections, create_connection
 from assent._client.tokens.tokens import TokenOrder, revoke_token
 from assent.http import connections
-from assent.http.nwc import mailbox, relay, sockets
+from assent.http.nwc import relay, sockets
 from assent.http.nwc.nostr import Conversation
 from assent.http.public import server
 from cluster.errors import StateError
@@ -315,7 +315,7 @@ def test_only_new_requests_count_against_an_apps_rate(site: Site, monkeypatch: P
         async def wait(self) -> None:
             turns.append(self)
 
-    monkeypatch.setattr(mailbox, "Pace", Counting)
+    monkeypatch.setattr(relay, "Pace", Counting)
     app = site.app()
     request = app.request("once")
     for event in (request, request, replace(request, id="0" * 64)):

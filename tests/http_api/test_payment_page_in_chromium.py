@@ -81,7 +81,7 @@ def test_a_reader_whose_page_was_closed_while_she_paid_gets_the_article(browser,
 
 
 def test_a_browser_that_keeps_no_cookie_is_shown_no_invoice(browser, wall, monkeypatch):
-    monkeypatch.setattr("assent.http.public.cookies.PassCookies._set", lambda *_: None)
+    monkeypatch.setattr("assent.http.public.paywall.PassCookies._set", lambda *_: None)
     with closing(browser.phone(f"{wall.url}/paid/")) as phone:
         phone.reads("Allow cookies")
         assert phone.run(IS_HIDDEN)

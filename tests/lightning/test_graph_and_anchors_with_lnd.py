@@ -13,8 +13,7 @@ from worlds.lnd import Lnd, confirm, until
 from cluster.errors import Waiting
 from curve import Point
 from lightning.gossip.graph import Graph
-from lightning.gossip.intake import Intake
-from lightning.gossip.pulling import BATCH
+from lightning.gossip.intake import BATCH, Intake
 from lightning.wire.gossip import (
     Gossip,
     GossipTimestampFilter,

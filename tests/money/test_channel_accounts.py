@@ -14,8 +14,8 @@ from worlds.homely import PASS
 from assent._client.channels.accounts import store_accounts
 from assent._client.payment_state.event_log import EventLog
 from assent.phone.reports import overview
+from cluster.features.channels.host.money import Settlements
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS
-from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.protocol.accounts import Settlement
 from cluster.features.phone.device.first_device import OVERVIEW, FirstDevice, OverviewRecord
 from cluster.protocol.messages.codec import encode

@@ -9,7 +9,7 @@ from worlds.channel_members import HOST
 from assent._client.channels.forwards import ForwardWatch
 from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.news_line import NewsLine, news_line
-from assent._client.channels.payments.repeats import (
+from assent._client.channels.payments.driver import (
     LONGEST_PAUSE_MS,
     MOST_REPEATED,
     MOST_UNANSWERED,
@@ -85,7 +85,7 @@ def test_the_service_adds_no_request_to_an_unanswered_one(purse, sent_ms, kind):
 @pytest.mark.parametrize("kind", [PayInvoices, AskInvoices])
 def test_the_service_still_asks_a_host_that_was_silent_for_over_a_day(purse, sent_ms, kind, monkeypatch):
     day_ms = 3_000
-    monkeypatch.setattr("cluster.devices.exchanges.SEARCH_LIFE_MS", day_ms)
+    monkeypatch.setattr("cluster.devices.inquiries.SEARCH_LIFE_MS", day_ms)
     begin(purse, kind)
     cluster, times = purse.cluster, sent_ms[kind]
     cluster.lie = lambda news: None if times and cluster.now.monotonic_ms < times[0] + 2 * day_ms else news

@@ -27,7 +27,7 @@ from assent._client.payment_state.event_log import EventLog
 from assent._client.payment_state.forwards import forward_totals
 from assent._client.payment_state.reporting import Reporter
 from assent._device.monitoring import wallet_samples
-from assent._device.monitoring.channel_samples import channel_samples
+from assent._device.monitoring.process_samples import channel_samples
 from assent.service.delivery.notices import event_notice
 from cluster.errors import Waiting
 from cluster.features.channels.admin.hosted import hosted_health

@@ -17,9 +17,8 @@ from cluster.io.walletdb.sync import follow
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import request_number
-from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import backup_of, read_backup
 from cluster.protocol.wallets.backup_file import write_backup
-from cluster.protocol.wallets.backup_wallets import backup_of
 from cluster.signer.node.owner_commands import Answer
 from taproot import FURTHER, OWN_INDEXES, Coin, OutPoint, Payment, WalletPath, build_psbt
 

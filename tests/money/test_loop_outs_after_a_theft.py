@@ -12,7 +12,7 @@ from assent._client.members.roster_stores import known_roster_store
 from assent._client.payment_state.loop_outs import open_loops
 from assent._client.stored_log.arrivals import note_arrival
 from assent._client.stored_log.downloading import replace_log
-from assent._device.renewal.client_records import pass_on_history
+from assent._device.renewal.client_key import pass_on_history
 from assent._device.renewal.log_cut import cut_log
 from assent.events import ignore
 from cluster.io.storage.store import Store

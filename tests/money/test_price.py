@@ -10,7 +10,7 @@ import pytest
 from worlds.socks import proxy
 
 from assent._client.price import cache, current_price, fetching
-from assent._client.price.answers import price_in
+from assent._client.price.fetching import price_in
 from assent._client.price.source import KNOWN_URLS, source_file, source_of
 from assent.cli.commands import run
 from cluster.errors import UsageError

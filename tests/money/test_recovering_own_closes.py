@@ -13,7 +13,7 @@ from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.health import health_of
 from cluster.errors import Refused, StateError
 from cluster.features.channels.admin.health import member_health
-from cluster.features.channels.host import point_search
+from cluster.features.channels.host import recovering
 from cluster.features.channels.protocol.host_requests import RecoverChannels
 from cluster.features.channels.signer.claim_view import ClaimView
 
@@ -103,7 +103,7 @@ def test_a_search_whose_point_reached_no_member_begins_again_on_a_later_request(
         cluster.upload(0)
         cluster.wait(lambda: cluster.about_host().channels[0].trouble)
     assert cluster.about_host(RecoverChannels()).channels[0].trouble.tag == "channel-no-book"
-    monkeypatch.setattr(point_search, "AGAIN_MS", 1_000)
+    monkeypatch.setattr(recovering, "AGAIN_MS", 1_000)
     cluster.run(ms=2_000)
     assert cluster.about_host(RecoverChannels()).channels[0].trouble is None
     assert swept_sats(cluster, view) > view.waiting_sats - 2_000

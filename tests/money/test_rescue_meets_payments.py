@@ -269,7 +269,7 @@ def test_a_coin_that_another_client_is_spending_goes_apart(pocket, monkeypatch):
         monkeypatch.setattr(
             f"assent._client.{module}.taken_coins", lambda wallet: dict.fromkeys(wallet.others, "bob")
         )
-    monkeypatch.setattr("assent._client.rescue.rivals.spends_elsewhere", lambda wallet: [])  # it is unsigned
+    monkeypatch.setattr("assent._client.rescue.coins.spends_elsewhere", lambda wallet: [])  # it is unsigned
     freeze(pocket)
     rescue(pocket)
     assert [len(tx.spends) for tx in sweeps(pocket)] == [2, 1]

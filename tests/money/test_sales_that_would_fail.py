@@ -20,13 +20,13 @@ from assent._client.channels.sales import configured_sales
 from assent._client.channels.totals import totals_of
 from assent._client.settings.service_config import service_file
 from assent._device.channels.checks import channel_problems, only_from_host
-from assent._device.monitoring.channel_samples import channel_samples
+from assent._device.monitoring.process_samples import channel_samples
 from assent._device.problems import Reminder
 from assent.phone.lightning import DeviceLightning
 from assent.service import channels as service
 from assent.service.channels import worker_for
 from cluster.errors import PeerError, Refused
-from cluster.features.channels.host import demand
+from cluster.features.channels.host import unstored
 from cluster.features.channels.protocol.ability import BRIEF_S, Limit
 from cluster.features.channels.protocol.payments import SignInvoices
 from cluster.features.channels.protocol.receivable import MAX_SALES
@@ -198,7 +198,7 @@ def test_the_owner_and_the_host_learn_of_a_price_that_only_the_web_server_knows(
     for figures in (health(cluster), only_from_host(hosted)):
         assert about_sales(figures.findings) == [(STOPPED, "warning")]
         assert all(finding.text.isprintable() for finding in figures.findings)
-    monkeypatch.setattr(demand, "REMEMBERED_MS", 1_000)
+    monkeypatch.setattr(unstored, "REMEMBERED_MS", 1_000)
     cluster.run(ms=1_000)
     assert about_sales(health(cluster).findings) == []
 

@@ -14,12 +14,12 @@ from assent._client.channels.health import health_of
 from assent._client.channels.overview import fetch_channel_wallet
 from assent._client.channels.totals import totals_of
 from assent._device.channels import checks
-from assent._device.monitoring.channel_samples import channel_samples
+from assent._device.monitoring.process_samples import channel_samples
 from assent._device.notifications.findings import alarm_conditions
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.status_replies import CoordinatorStatus
 from cluster.admin.verbs import with_sections
-from cluster.features.channels.host import accounts, timeline
+from cluster.features.channels.host import accounts
 from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
 from cluster.features.channels.protocol.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability
 from cluster.features.channels.protocol.payments import PayInvoices
@@ -208,7 +208,7 @@ def test_the_largest_receipt_keeps_within_the_peers_own_limit():
 
 
 def test_a_wait_outlasts_a_restart_and_a_brief_recovery(monkeypatch):
-    monkeypatch.setattr(timeline, "STEADY_MS", 10_000)
+    monkeypatch.setattr(accounts, "STEADY_MS", 10_000)
     cluster = Cluster().open()
     gone(cluster)
     cluster.run(ms=35_000)

@@ -19,7 +19,7 @@ from assent.events import ignore
 from assent.service.events import ChannelsChecked
 from assent.service.status import StatusBoard
 from cluster.errors import Refused
-from cluster.features.channels.host import accounts, means, receiving, takings
+from cluster.features.channels.host import accounts, invoices, means, receiving
 from cluster.features.channels.host.hints import TERMS_WAIT_MS
 from cluster.features.channels.protocol.payments import AddInvoices
 from cluster.features.channels.protocol.receivable import Sale
@@ -243,7 +243,7 @@ def test_a_flood_of_page_views_calls_each_member_once_a_second_and_none_waits_fo
 
 
 def test_the_advice_is_to_accept_a_channel_and_then_to_renew_it(monkeypatch):
-    monkeypatch.setattr(takings, "_HOUR_MS", 1_000)
+    monkeypatch.setattr(invoices, "_HOUR_MS", 1_000)
     shop = Seller()
     assert "`assent channel accept`" in on_web(shop).findings[0].do
     shop.add_channel()

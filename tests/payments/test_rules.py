@@ -8,7 +8,7 @@ import pytest
 from payments.history import ASK, Env, History
 
 from assent._client.addresses import addresses
-from assent._client.payment_state import failures, ledger, queue
+from assent._client.payment_state import ledger, machine, queue
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.machine import PaymentState
@@ -155,7 +155,7 @@ def _without_duplicate(failure):
     return changed
 
 
-@needs("I1", failures, "_failure", _without_duplicate)
+@needs("I1", machine, "_failure", _without_duplicate)
 def a_retry_fails_if_the_payment_that_it_replaces_is_mined(h):
     h.fund()
     h.approve_after_withdrawal(then="mined later")

@@ -3,7 +3,7 @@
 from worlds.suppliers import COMPANY, address
 
 from cluster.admin.node_policies import NodePolicies, NodePolicy, NotShown
-from cluster.features.phone.device.policy_cost import MAX_TEXT_CHARS, explain_within_limits
+from cluster.features.phone.device.person_policies import MAX_TEXT_CHARS, explain_within_limits
 from cluster.features.phone.device.policy_facts import policy_facts
 
 MARKUP = "<img src=x onerror=window.hit=1>"

@@ -16,7 +16,7 @@ from assent._client.payments.driving.renewing import reissue_instructions
 from assent._client.payments.planning.batches import form_batches
 from assent._client.tokens.tokens import reissue_tokens, revoke_token
 from assent._device.directory.locating import NEXT_KEY
-from assent._device.renewal.client_records import pass_on_everything, pass_on_history
+from assent._device.renewal.client_key import pass_on_everything, pass_on_history
 from assent.cli.commands import run
 from cluster.process.party import opened
 from cluster.protocol.records.payments import RenewedRecord

@@ -187,7 +187,7 @@ def test_a_node_that_loses_a_lineage_before_any_peer_knows_it_may_sign_in_the_on
 
 
 def test_an_audit_that_takes_an_orderly_restore_for_a_fork_is_found() -> None:
-    with patch("cluster.features.audit.forks._was_restored", return_value=False):
+    with patch("cluster.features.audit.heads._was_restored", return_value=False):
         assert any("its record log forked" in run_seed(seed).faulty for seed in (6, *LOOK_FOR))
 
 

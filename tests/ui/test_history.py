@@ -16,8 +16,7 @@ from assent._client.books.cells import escape
 from assent._client.books.export import Period, csv_of
 from assent._client.books.groups import BooksPage, RowGroup, Section
 from assent._client.books.rows import Row, RowKind
-from assent.ui.history import PAGE, History
-from assent.ui.kept_rows import KeptRows
+from assent.ui.history import PAGE, History, KeptRows
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.payments import PaymentKind

@@ -9,8 +9,7 @@ from ui.test_history import DAY_S, START_S, FirstDevice, books, found
 from assent._client.books.export import Period
 from assent._client.books.groups import BooksPage, RowGroup, Section
 from assent.ui.entries import search
-from assent.ui.history import History
-from assent.ui.kept_rows import KeptRows
+from assent.ui.history import History, KeptRows
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import encode
 
@@ -58,7 +57,7 @@ def test_updates_in_any_order_equal_one_reading(updates, day):
     ids=["no page", "no row", "too much money", "too many rows"],
 )
 def test_a_malformed_page_is_refused_each_time(file, monkeypatch):
-    monkeypatch.setattr("assent.ui.kept_rows.MAX_BOOKS_BYTES", 1_000)
+    monkeypatch.setattr("assent.ui.history.MAX_BOOKS_BYTES", 1_000)
     history = History(FirstDevice(file))
     for _ in range(2):
         with pytest.raises(PeerError) as raised:

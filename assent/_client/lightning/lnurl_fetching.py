@@ -10,14 +10,14 @@ from functools import partial
 from typing import NamedTuple
 from urllib.parse import quote, urljoin
 
-from assent._client.lightning.lnurl_texts import read_texts
 from assent._client.lightning.public_hosts import connect_public
 from assent._client.payments.wording import msats
 from assent._client.web import get, parse_url
 from chain.connector import LOCAL_HINT, Connector, is_onion
-from cluster.errors import PeerError, UsageError
+from cluster.errors import PeerError, UsageError, one_line
 from cluster.io.state_store.config import is_loopback
 from cluster.protocol.inputs.lnurl import Lnurl, check_kind
+from cluster.protocol.messages.types import MAX_PAYEE_CHARS
 from cluster.protocol.requests.payment_results import PayeeTexts
 from policy.profile.wording import shown_in_ascii
 from taproot import Invoice, Network
@@ -32,6 +32,11 @@ _PROXY_TIMEOUT_S = 40.0
 """The same through a proxy. It must end before the coordinator gives up on a relayed request."""
 
 _MAX_REDIRECTS = 3
+
+_MAX_DESCRIPTION_CHARS = 639
+"""As many as an invoice's own description can have."""
+
+_ADVICE = "nothing was paid, so ask the payee for another way to pay"
 
 
 class _Reply(NamedTuple):
@@ -126,3 +131,57 @@ def _reply(status: int, body: bytes) -> _Reply:
         reason = shown_in_ascii(fields.get("reason", ""), 200)[:201].replace('"', "'")
         raise ValueError(f'its server says "{reason}"')
     return _Reply(fields, reply)
+
+
+# Reads an LNURL server's description (LUD-06) and its action on success (LUD-09) as plain, bounded text.
+
+
+def read_texts(metadata: object, action: object) -> PayeeTexts | None:
+    """Return the texts, or None without any. Raise ValueError if the action could not be shown whole once paid."""
+    texts = PayeeTexts(_description(metadata), *_success(action))
+    return None if texts == PayeeTexts() else texts
+
+
+def _description(metadata: object) -> str:
+    """Return the first plain text. Malformed metadata loses the payer nothing, so it is no reason to refuse."""
+    entries = metadata  # some servers leave out the second encoding
+    with suppress(ValueError, RecursionError):
+        entries = json.loads(metadata, strict=False) if isinstance(metadata, str) else metadata
+    for entry in entries if isinstance(entries, list) else ():
+        match entry:
+            case ["text/plain", str(text), *_]:
+                line = _plain(text)
+                return (
+                    line if len(line) <= _MAX_DESCRIPTION_CHARS else line[: _MAX_DESCRIPTION_CHARS - 1] + "…"
+                )
+    return ""
+
+
+def _success(action: object) -> tuple[str, str]:
+    """Return an action's message and link. Servers write "no action" as null, or as an object with empty fields."""
+    if not action:
+        return "", ""
+    if not isinstance(action, dict):
+        raise _cannot_show()
+    given = {name: value for name, value in action.items() if value}
+    kind = given.pop("tag", None)
+    if not given and kind != "aes":
+        return "", ""
+    message, caption, url = parts = [given.get(name, "") for name in ("message", "description", "url")]
+    if kind not in ("message", "url") or not any(parts) or not all(isinstance(part, str) for part in parts):
+        raise _cannot_show()
+    message = _plain(message if caption == message else f"{message} {caption}")
+    url = _plain(url)
+    if (length := max(len(message), len(url))) > MAX_PAYEE_CHARS:  # a cut could lose what was bought
+        raise ValueError(
+            f"its message or link for the buyer has {length:,} characters, and {MAX_PAYEE_CHARS:,} fit; {_ADVICE}"
+        )
+    return message, url
+
+
+def _cannot_show() -> ValueError:
+    return ValueError(f"it delivers in a form (successAction) other than a plain message or link; {_ADVICE}")
+
+
+def _plain(text: str) -> str:
+    return one_line(" ".join(text.split()))

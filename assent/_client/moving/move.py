@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
 from typing import ClassVar
 
 from msgspec import Struct
@@ -10,7 +11,6 @@ from msgspec import Struct
 from assent._client.addresses.addresses import NewAddress, keyed_address
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import keep
-from assent._client.moving.given_up import check_none_unsent, paid_to_given_up
 from assent._client.moving.policies import check_policies
 from assent._client.moving.remains import Left, Remains
 from assent._client.moving.successor import Move
@@ -22,11 +22,13 @@ from assent._client.payments.results.results import PaymentInfo
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Level
+from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ClusterError, StateError, Waiting
 from cluster.protocol.records.moves import MoveRecord
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.named_wallets import WALLET
+from policy.profile.wording import sats
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["DestinationChosen", "MoveResult", "make_successor", "move_coins"]
@@ -198,3 +200,52 @@ def _result(
         left=left,
         default=None if default is None else default.charter.name,
     )
+
+
+# Follows the payments to successors that a move has given up, as after the theft of one of their nodes.
+
+
+class GivenUpWasPaid(Event, frozen=True):
+    """An earlier successor has received coins, and has not been moved itself."""
+
+    level: ClassVar[Level] = Level.WARNING
+    given_up: str
+    successor: str
+    paid_sats: int
+
+    def describe(self) -> str:
+        """Return the amount, and the command that moves it on."""
+        return (
+            f"warning: {sats(self.paid_sats)} went to the earlier successor {self.given_up}, and is NOT part of this "
+            f"move; run `assent wallet move --wallet {self.given_up} --to {self.successor}`"
+        )
+
+
+def check_none_unsent(wallet: SyncedWallet, book: ClientWallets, move: Move) -> None:
+    """Raise Waiting while an approval could still send coins to an earlier successor."""
+    for earlier in _given_up(book, move):
+        parts = parts_of(wallet, earlier.charter.wallet_id)
+        if unsent := [part.id[:12] for part in parts if part.status in OPEN - {Status.BROADCAST}]:
+            commands = ", ".join(
+                f"`assent cancel {part} --wallet {move.old.charter.name}`" for part in unsent
+            )
+            raise Waiting(
+                f"payments to the earlier successor {earlier.charter.name} are still open; do NOT approve them, run "
+                f"{commands}, and then this command again",
+                code="move-unfinished",
+            )
+
+
+def paid_to_given_up(wallet: SyncedWallet, book: ClientWallets, move: Move) -> Iterator[GivenUpWasPaid]:
+    """Yield a warning for each earlier successor that may still hold coins of this move."""
+    for earlier in _given_up(book, move):
+        parts = parts_of(wallet, earlier.charter.wallet_id)
+        paid = [part for part in parts if part.status in {Status.BROADCAST, Status.CONFIRMED}]
+        if paid and not earlier.is_moved:
+            paid_sats = sum(part.outputs[0].sats for part in paid)
+            yield GivenUpWasPaid(earlier.charter.name, move.successor.charter.name, paid_sats)
+
+
+def _given_up(book: ClientWallets, move: Move) -> list[Proposed]:
+    ids = set(move.old.successors) - {move.successor.charter.wallet_id}
+    return [entry for entry in book.wallets.values() if entry.charter.wallet_id in ids]

@@ -8,21 +8,22 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import Protocol
+from weakref import WeakSet
 
-from msgspec import ValidationError, convert
+from msgspec import Struct, ValidationError, convert, to_builtins
 
 from assent._client.datadir.stamps import log_stamp
 from assent._client.datadir.store_use import NotKept, forget_store
-from assent._client.stored_log.access import Access
+from assent._client.pauses import pause_after
 from assent._client.stored_log.continuity import Continuity
 from assent._client.stored_log.faults import explained, not_kept
 from assent._client.stored_log.remote import Remote, local_log
-from assent._client.stored_log.service_keep import KeepReply, KeepRequest, upload_through_service
 from assent._client.stored_log.uploading import Uploads
 from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
-from cluster.process.control_socket import Request, process_at
+from cluster.process.control_socket import Request, control_call, process_at
 from cluster.protocol.keys.seed import Keys
 
 __all__ = ["KEEP_S", "Uploader", "answer_keep", "forget_uploader", "restart_uploader", "uploader_of"]
@@ -259,3 +260,66 @@ def answer_keep(datadir: DataDir, request: Request) -> KeepReply:
         return uploader.answer(convert(request, KeepRequest))
     except ValidationError as error:
         raise UsageError(f"invalid request: {error}") from None
+
+
+# Where a process gets the keys of a client's store. They derive from the seed, and are never written to a file.
+
+
+class KeyHolder(Protocol):
+    """An object whose keys may be used for as long as it exists, such as those of an open `Wallet`."""
+
+    store_keys: Keys | None
+
+
+class Access:
+    """`own` lasts as long as the process. `prompt` asks for the passphrase, and sets `own`."""
+
+    def __init__(self) -> None:
+        self.own: Keys | None = None
+        self.prompt: Callable[[], object] | None = None
+        self._holders = WeakSet[KeyHolder]()
+        self._lock = threading.Lock()
+
+    def borrow(self, holder: KeyHolder) -> None:
+        """Use the keys of `holder` without keeping it alive."""
+        with self._lock:
+            self._holders.add(holder)
+
+    @property
+    def keys(self) -> Keys | None:
+        """The client's keys, or None if this process has none now."""
+        with self._lock:
+            return self.own or next((holder.store_keys for holder in self._holders), None)
+
+
+# Has the running wallet service upload for a command that has no passphrase.
+
+
+class KeepRequest(Struct, frozen=True, tag="keep", tag_field="do"):
+    """Asks for a new upload, or about the one that an earlier reply named. A restart changes the uploader's id."""
+
+    uploader: str = ""
+    number: int = 0
+
+
+class KeepReply(Struct, frozen=True):
+    """The confirmed `height`, or the code and text of a failure. With neither, ask `again`."""
+
+    again: KeepRequest
+    height: int | None = None
+    failure: tuple[str, str] | None = None
+
+
+def upload_through_service(datadir: DataDir, timeout_s: float) -> int:
+    """Return how many records the store has confirmed in a write that began after this call."""
+    request, started_s = KeepRequest(), time.monotonic()
+    while (waited_s := time.monotonic() - started_s) < timeout_s:
+        reply = convert(control_call(datadir.control_socket, to_builtins(request), timeout_s), KeepReply)
+        if reply.height is not None:
+            return reply.height
+        if reply.failure is not None:
+            code, text = reply.failure
+            raise NotKept(text, code=code)
+        request = reply.again
+        time.sleep(pause_after(waited_s, 0.005, 0.2))
+    raise TimeoutError("the wallet service still waits for it; try again later")

@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 import time
+from collections import deque
+from collections.abc import Sequence
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from assent._client.datadir.stamps import log_stamp
 from assent._client.datadir.store_use import NotKept
 from assent._client.stored_log.continuity import Continuity
-from assent._client.stored_log.own_commits import OwnCommits
 from assent._client.stored_log.remote import Remote, has_head, local_log, next_records, upload_lock
 from assent._client.stored_log.role import Role, move_file, read_role, standby_text, write_role
 from cluster.io.presence import exists
-from cluster.io.state_store.batches import Position
+from cluster.io.state_store.batches import Position, record_size
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
 from cluster.io.state_store.protocol import StoreUnavailable, VersionConflict
+from cluster.io.state_store.renewing import WRITE_BYTES
 from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import COMMIT_LISTENERS
 from cluster.io.storage.witness import Witness
-from cluster.protocol.records.log import Record
+from cluster.protocol.records.log import Head, Record
 
 __all__ = ["Uploads"]
 
@@ -27,6 +31,8 @@ _TRIES = 5
 
 _POSITION_LIFE_S = 2.0
 """How long a write may follow the last one without a read. A restored store can reach the same versions again."""
+
+_MOST_COMMITS = 64
 
 
 class Uploads:
@@ -132,3 +138,33 @@ class Uploads:
             write_role(self._datadir, replace(role, role=Role.BEHIND, term=term, writer=""))
         self.check_writer()
         raise AssertionError("only the writer passes that check")
+
+
+# Keeps a process's newest commits in memory, so that their upload needs neither the client's lock nor its database.
+
+
+class OwnCommits:
+    """Collects this process's commits to one log, until it is dropped or another object does that."""
+
+    def __init__(self, database: Path) -> None:
+        self._commits = deque[tuple[Head, Sequence[Record], Head]](maxlen=_MOST_COMMITS)
+        COMMIT_LISTENERS[database] = self
+
+    def __call__(self, before: Head, records: Sequence[Record], after: Head) -> None:
+        """Note a commit of any thread."""
+        if _fit_one_write(records):
+            self._commits.append((before, tuple(records), after))
+
+    def between(self, start: Head, end: Head) -> list[Record] | None:
+        """Return the records that lead from `start` to `end`, or None if any is missing or they exceed one write."""
+        chain: list[Record] = []
+        head = start
+        for before, records, after in self._commits.copy():
+            if before == head != end:
+                chain += records
+                head = after
+        return chain if head == end and _fit_one_write(chain) else None
+
+
+def _fit_one_write(records: Sequence[Record]) -> bool:
+    return sum(map(record_size, records)) <= WRITE_BYTES

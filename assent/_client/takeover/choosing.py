@@ -8,8 +8,10 @@ from contextlib import closing, suppress
 
 from msgspec.structs import replace
 
+from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.store_use import note_leaving
 from assent._client.keeping import uses_store
+from assent._client.payments.all_wallets import AllWallets
 from assent._client.stored_log.comparing import compare
 from assent._client.stored_log.faults import explained
 from assent._client.stored_log.former import record_leaving
@@ -20,23 +22,23 @@ from assent._client.stored_log.role import Role, new_writer, place_of, read_role
 from assent._client.stored_log.uploading import Uploads
 from assent._client.takeover.completing import complete_log
 from assent._client.takeover.taking import BECOME_STANDBY, take_log
-from assent._client.takeover.unsent_orders import lapse_unsent_orders
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused, StateError
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.checking import Inventory
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.mark import Mark
-from cluster.io.state_store.mark_file import MARK_NAME, MarkFile
+from cluster.io.state_store.mark_file import MARK_NAME, MarkFile, marked_height
 from cluster.io.state_store.protocol import NoSuchKey
 from cluster.io.state_store.reading import read_chain
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_state_store
-from cluster.process.party import DEVICE_LOCK_TIMEOUT_S, opened
+from cluster.process.party import DEVICE_LOCK_TIMEOUT_S, Party, opened
 from cluster.process.state_mirror import sealer_of
 from cluster.protocol.records.own import BehindSign
+from cluster.protocol.records.payments import ChannelRequestRecord, ChannelResultRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.records.writers import NO_TERM, WriterRecord
 
@@ -248,3 +250,35 @@ def _upload_all(remote: Remote, start: Inventory | Position, progress: Progress)
         extend(remote, start, progress)
     else:
         publish(remote, start, progress)
+
+
+# Takes back the signed orders that still wait for the state store, when the owner goes on without it.
+
+
+def lapse_unsent_orders(party: Party) -> None:
+    """Put their payments back into the queue. Call this under the client's lock, while the mark file exists.
+
+    A hold stops only a payment without an order, and another writer may have paid the same key with another invoice.
+    """
+    marked = marked_height(party.datadir.path)
+    unsent = set[bytes]()
+    for record in party.store.read(min(marked, party.store.height)):
+        if record.kind == "writer" and not marked:
+            unsent.clear()  # a new store has no mark until it is filled, but earlier orders may have left
+        elif record.kind == "payment-channel-request" and isinstance(
+            entry := read(record), ChannelRequestRecord
+        ):
+            unsent.add(entry.request_id)
+    if not unsent:
+        return
+    with closing(AllWallets(party, wallets_of_client(party))) as wallets:
+        lapses = [
+            note(
+                ChannelResultRecord(ledger.now_ms(), row.payment, row.request_id, b"", 0, True, ""),
+                ledger.wallet_id,
+            )
+            for _, ledger in wallets
+            for row in ledger.index.channels.requested()
+            if row.request_id in unsent and not (row.progress or row.is_paid)
+        ]
+    party.append(lapses)

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar
 
+from assent._device.processes.json_log import as_text
 from assent._device.processes.program import started
-from assent._device.processes.run_log import errors_in, first_error, lines_after
 from assent._device.renewal.old_node import stop_retired
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, StateError, UsageError
@@ -221,3 +221,24 @@ def detached(command: Sequence[str], datadir: DataDir, passphrase: bytes) -> dic
 
 def _size(file: Path) -> int:
     return file.stat().st_size if exists(file) else 0
+
+
+# Reads the errors that a device's background processes have logged.
+
+
+def first_error(log: Path, offset: int) -> str:
+    """Return the first error message logged after `offset`, or else the first line."""
+    lines = lines_after(log, offset)
+    return (errors_in(lines) or lines or ["no output"])[0]
+
+
+def lines_after(log: Path, offset: int) -> list[str]:
+    """Return the lines logged after `offset`, as text."""
+    with log.open("rb") as file:
+        file.seek(offset)
+        return [as_text(line) for line in file.read().decode(errors="replace").splitlines()]
+
+
+def errors_in(lines: Sequence[str]) -> list[str]:
+    """Return the error messages among logged lines."""
+    return [line.removeprefix("assent: ") for line in lines if line.startswith("assent: ")]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -51,14 +51,15 @@ from assent._device.recover.settings import (
     settings_restored,
     usable_here,
 )
-from assent._device.recover.sharings import other_sharings
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.features.pairing.restored_policies import note_records, notes_of, restorable
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.files import write_private
 from cluster.process.config import Config
+from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.history import History
+from cluster.protocol.members.targets import Target
 from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note
@@ -72,6 +73,8 @@ from cluster.protocol.wallets.backup import (
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channels_in, settings_in
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.recovery.recovering import newest_settings, recovery_records, settings_records
 
 __all__ = ["RecoveredNode", "recover_from_backups"]
@@ -213,3 +216,54 @@ def _report_other_wallets(history: History, me: bytes, backups: Sequence[Read], 
     held = (target.origin for target in history.current.targets.values() if me in target.holders)
     if others := sorted(origin.name for origin in held if origin.wallet_id not in restored):
         progress(OtherWallets(tuple(others)))
+
+
+# Tells which `--epoch` restores which holders of a key, for an owner whose seed phrases are of different times.
+
+
+@dataclass(frozen=True, slots=True)
+class _Sharing:
+    """The holders and threshold of a key, and the newest roster epoch that has all of them."""
+
+    t: int
+    holders: tuple[bytes, ...]
+    epoch: int
+
+
+def other_sharings(history: History, restored: Iterable[Wallet], node: bytes) -> tuple[str, ...]:
+    """Describe each set of holders that includes `node`, newest first, except those of the `restored` wallets.
+
+    For a node that has been removed, even those are described.
+    """
+    lines = []
+    for wallet in restored:
+        members = tuple(member.identity for member in wallet.charter.members)
+        seen = set() if node in history.removed else {(wallet.charter.t, members)}
+        for sharing in sorted(_sharings(history, wallet.first_charter), key=lambda found: -found.epoch):
+            if node in sharing.holders and (sharing.t, sharing.holders) not in seen:
+                seen.add((sharing.t, sharing.holders))
+                names = ", ".join(_name(history, key) for key in sharing.holders)
+                lines.append(
+                    f"--epoch {sharing.epoch} (wallet {wallet.charter.name}: {sharing.t} of {names})"
+                )
+    return tuple(lines)
+
+
+def _sharings(history: History, first: Charter) -> Iterator[_Sharing]:
+    chain = chain_of(history, first)
+    dealt = [] if chain is None else [epoch.target for epoch in chain.epochs.values() if epoch.parent]
+    made = (None, first.t, tuple(member.identity for member in first.members))
+    for target, t, holders in (made, *((target, target.t, target.holders) for target in dealt)):
+        for epoch in history.current.line():
+            wanted = None if chain is None else epoch.targets.get(chain.origin.key_id)
+            if _id(wanted) == _id(target) and epoch.nodes.present.keys() >= set(holders):
+                yield _Sharing(t, holders, epoch.number)
+                break
+
+
+def _id(target: Target | None) -> bytes:
+    return b"" if target is None else target.id
+
+
+def _name(history: History, key: bytes) -> str:
+    return history.nodes[key].name + " (old)" * (key in history.removed)

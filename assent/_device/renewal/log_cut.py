@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import sha256
 from itertools import chain, islice
@@ -12,7 +12,7 @@ from assent._client.stored_log.arrivals import forget_arrivals, head_before
 from assent._client.stored_log.downloading import replace_log, set_log_aside
 from assent._client.stored_log.events import LogCut
 from assent._client.stored_log.remote import has_head, local_log
-from assent._device.renewal.late_acts import list_late_acts
+from assent._client.stored_log.unsettled import Act, ActKind, read_acts, write_acts
 from assent._device.renewal.late_loop_outs import late_loop_outs
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
@@ -26,9 +26,20 @@ from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.exchange import Offer, accept, everything
 from cluster.protocol.members.roster_store import RosterStore
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.log import Body, Head, Record
-from cluster.protocol.records.payments import Origin, PaymentRecord
+from cluster.protocol.records.own import DevicesAllowed
+from cluster.protocol.records.payments import (
+    AttemptRecord,
+    ChannelRequestRecord,
+    Origin,
+    PaymentRecord,
+    QueuedRecord,
+    StopRecord,
+)
 from cluster.protocol.records.table import note, read
+from policy.profile.wording import sats, shown
 
 __all__ = ["cut_log", "last_trusted_payment_ms", "trusted_roster_store"]
 
@@ -144,3 +155,61 @@ def _add_links(log: Store, source: RosterStore) -> None:
         roster_store.apply(entry)
 
     accept(roster_store, Offer(everything(source).links), system_clock().wall_ms, store)
+
+
+# Lists for the owner what the records that are left out after a theft say was done. None of it takes effect.
+
+
+def list_late_acts(datadir: DataDir, trusted: Store, late: Sequence[Record]) -> None:
+    """Add to the list of `assent store unsettled`. This can be repeated. Hold the client's lock."""
+    entries = (read(record) for record in trusted.read() if record.kind == "payment")
+    known = {entry.id: entry for entry in entries if isinstance(entry, PaymentRecord)}
+    acts: list[Act] = []
+    addresses: dict[bytes, AddressRecord] = {}
+    for record in late:
+        with suppress(ValueError, KeyError):
+            entry = read(record)
+            acts += (_act(kind, text, entry) for kind, text in _described(entry, known))
+            if (
+                isinstance(entry, AddressRecord)
+                and entry.index >= addresses.get(record.wallet_id, entry).index
+            ):
+                addresses[record.wallet_id] = entry
+    roster_store = RosterStore.of(
+        [r for r in trusted.read() if r.kind in {"roster", "roster-link", "wallet"}], NO_ID
+    )
+    names = {key: charter.name for key, charter in roster_store.charters.items()} if roster_store else {}
+    for wallet_id, last in addresses.items():
+        name = names.get(wallet_id, wallet_id.hex()[:12])
+        text = f"handed out addresses of wallet {name} up to index {last.index}"
+        acts.append(_act(ActKind.HOLD, text, last))
+    new = {act.text: act for act in acts}
+    write_acts(datadir, [*(act for act in read_acts(datadir) if act.text not in new), *new.values()])
+
+
+def _act(kind: ActKind, text: str, entry: Body) -> Act:
+    at_ms = min(entry.at_ms, system_clock().wall_ms)  # a forged time may be no valid date
+    return Act(kind, f"the stolen key {text} (perhaps forged)", at_ms, is_applied=True)
+
+
+def _described(entry: Body, known: Mapping[bytes, PaymentRecord]) -> Iterator[tuple[ActKind, str]]:
+    continued: Sequence[bytes] = ()
+    match entry:
+        case PaymentRecord() if entry.origin is not Origin.CHAIN:
+            yield ActKind.PAYMENT, f"made {_named(entry)}"
+        case StopRecord() if entry.payment in known:
+            yield ActKind.STOP, f"stopped {_named(known[entry.payment])}"
+        case DevicesAllowed(is_chosen=True):
+            yield ActKind.REVOCATION, "changed what other devices may do"
+        case AttemptRecord():
+            continued = entry.payments
+        case QueuedRecord():
+            continued = entry.members
+        case ChannelRequestRecord():
+            continued = (entry.payment,)
+    yield from ((ActKind.PAYMENT, f"went on with {_named(known[key])}") for key in continued if key in known)
+
+
+def _named(payment: PaymentRecord) -> str:
+    key = f" with key {shown(payment.key, 128)}" if payment.key else ""
+    return f"payment {payment.id.hex()[:12]} of {sats(sum(output.sats for output in payment.outputs))}{key}"

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from assent._device.approving.approvals import hex_prefix
 from assent._device.members.reviewing import review
 from assent._device.members.voters import Voter, check_changeable
 from assent.cli.call import Call
-from assent.cli.member.choosing import change_to_approve
 from assent.cli.member.screens import change_text, show_review, warn_if_recovered
 from assent.cli.member.voting import acknowledge, compare_fingerprint, report_outcome
 from assent.cli.owner import confirm
 from cluster.admin.member_checks import change_with
+from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.errors import Refused, UsageError
 
 __all__ = ["approve_change", "change_prefix", "refuse_change"]
@@ -56,3 +58,25 @@ def refuse_change(call: Call, voter: Voter, prefix: str) -> None:
     change = change_with(voter.shown(), prefix)
     voter.answer(bytes.fromhex(change.id), yes=False)
     report_outcome(call, voter, change.id, "withdrawn" if change.own and not change.in_force else "refused")
+
+
+# Chooses the open change that `assent member approve` means.
+
+
+def change_to_approve(shown: MembersShown, prefix: str) -> MemberChange:
+    """Like `change_with`, but without a prefix pass over the changes that need nothing more from this device."""
+    if prefix or len(shown.changes) < 2:
+        return change_with(shown, prefix)
+    left = tuple(change for change in shown.changes if not _is_settled(change, shown.me))
+    if not left:
+        raise UsageError(
+            "no change of members needs this device's approval; `assent member list` shows what they wait for",
+            code="unknown-id",
+        )
+    return change_with(replace(shown, changes=left), "")
+
+
+def _is_settled(change: MemberChange, me: str) -> bool:
+    if change.needs_answer or change.answer == "refused":
+        return False
+    return change.in_force or me in change.signed

@@ -20,7 +20,6 @@ from assent.cli.client import as_client
 from assent.cli.member.acknowledge import acknowledge
 from assent.cli.member.add import add
 from assent.cli.member.answering import approve_change, change_prefix, refuse_change
-from assent.cli.member.connect import connect
 from assent.cli.member.old_words import forget_old_words
 from assent.cli.member.options import (
     fingerprint_option,
@@ -50,6 +49,34 @@ __all__ = ["member"]
 _names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
 _change_id = click.argument("typed_id", metavar="[ID]", default="")
 _file = click.argument("file", type=click.Path(path_type=Path))
+
+
+# `assent member connect`: reach a new coordinator when no other is left.
+
+
+@click.command()
+@common
+@passphrase_options
+@click.argument("address")
+def connect(call: Call, *, address: str) -> None:
+    """Get the changes of members from a new coordinator, when no other coordinator is left.
+
+    ADDRESS is on the new coordinator's screen, and `assent member list` on a node shows it once the owners have
+    approved that coordinator. Until then, this device uses it for nothing else.
+
+    \b
+    Examples:
+      assent member connect 192.168.1.30:7711/mfqwcylb-mfqwcylb-...
+    """
+    from assent._client.members.roster_stores import known_members
+    from assent._device.members.connecting import connect_coordinator
+    from assent.cli.member.screens import members_text
+    from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
+
+    datadir = call.locate(may_be_pending=True)
+    connect_coordinator(datadir, CoordinatorAddress.read(address), call.unlock)
+    shown = known_members(datadir)
+    call.output.give(shown, members_text(shown))
 
 
 @click.group()

@@ -14,7 +14,6 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.features.audit.budget_model import layers
-from cluster.features.audit.finals import check_finals
 from cluster.features.audit.losses import missing_records
 from cluster.features.audit.members import check_members
 from cluster.features.audit.nonces import signed_subject
@@ -22,6 +21,7 @@ from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
+from cluster.features.audit.signers import check_finals
 from cluster.features.audit.tiers import ways_to_approve
 from cluster.protocol.board.statements import check_signed, may_write, parse
 from cluster.protocol.messages.board import StatementKind

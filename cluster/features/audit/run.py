@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from msgspec import structs
 
-from cluster.features.audit.messages import Messages
-from cluster.features.audit.progress import Steps, paced, unwatched
+from cluster.features.audit.messages import Messages, Stated
 from cluster.features.audit.record_logs import ChainFile, Entry, RecordLog, entries_of, heads_of
 from cluster.features.audit.recoveries import Recoveries, lineage_of
 from cluster.features.audit.sharings import Sharings
-from cluster.features.audit.sightings import Sightings
 from cluster.features.audit.sources import (
     check_attributed,
     evidence_in,
@@ -29,9 +28,10 @@ from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import Body as StatementBody
 from cluster.protocol.members.statements import read_statement
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
-from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.kinds import Heartbeat, Kind, SignedMessage
 from cluster.protocol.messages.members import Link, Statement
 from cluster.protocol.messages.transcripts import Transcript
+from cluster.protocol.records.heads import PeerHeads
 from cluster.protocol.records.journal import (
     FinalRecord,
     PolicyListsRecord,
@@ -52,6 +52,27 @@ Session = dict[bytes, tuple[RecordLog, Entry]]
 
 ReadTexts = Callable[[str, str], Profile]
 """Parses a profile's text and its base's text (empty for no base). Raises ValueError if they are invalid."""
+
+Steps = Callable[[str, int, int], None]
+"""Receives what is being checked, how many items are done, and how many there are."""
+
+EVERY = 2_000
+"""The number of items between two reports, so a short history has none."""
+
+
+# Reports how far the long steps of an audit have come.
+
+
+def unwatched(what: str, done: int, total: int) -> None:
+    """Ignore progress."""
+
+
+def paced[T](what: str, items: Sequence[T], steps: Steps) -> Iterator[T]:
+    """Yield the items, and report after every `EVERY` of them."""
+    for done, item in enumerate(items, 1):
+        yield item
+        if done % EVERY == 0:
+            steps(what, done, len(items))
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,3 +314,34 @@ class Run:
                         max(receive, body.next_receive),
                         max(change, body.next_change),
                     )
+
+
+# What nodes have stored of each other's log heads. That orders a node's records without trusting its dates.
+
+
+class Sightings:
+    """The validly signed heads in each log, by the node that signed them."""
+
+    def __init__(self, logs: Iterable[RecordLog], heads: Iterable[Stated]) -> None:
+        by_message = {head.letter.signed: head for head in heads}
+        self._seen: dict[bytes, dict[str, list[tuple[Entry, Stated]]]] = {}
+        for log in logs:
+            for entry, record in log.of(PeerHeads):
+                for head in filter(None, (by_message.get(kept.letter) for kept in record.heads)):
+                    self._seen.setdefault(head.sender, {}).setdefault(log.file, []).append((entry, head))
+
+    def lineage(self, node: bytes, log: RecordLog, height: int) -> int:
+        """Return the lineage in which `log` had last seen a node when it wrote the record at `height`."""
+        seen = self._seen.get(node, {}).get(log.file, [])
+        count = bisect_right(seen, height, key=lambda sighting: sighting[0].height)
+        return seen[count - 1][1].lineage if count else 0
+
+    def last_ms(self, node: bytes, before_lineage: int) -> int:
+        """Return the latest time at which a node ran in an earlier lineage, by both its own clock and a peer's."""
+        times = (
+            min(head.letter.body.clock_ms, entry.body.at_ms)
+            for seen in self._seen.get(node, {}).values()
+            for entry, head in seen
+            if head.lineage < before_lineage and isinstance(head.letter.body, Heartbeat)
+        )
+        return max(times, default=0)

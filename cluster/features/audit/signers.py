@@ -11,21 +11,60 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import islice
 
-from cluster.features.audit.finals import final_fault
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run, Session
-from cluster.features.audit.sequences import Sequences
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.heads import PeerHead, PeerHeads
-from cluster.protocol.records.journal import FinalRecord
-from cluster.protocol.requests.subject import Subject
+from cluster.protocol.records.heads import LineageRecord, PeerHead, PeerHeads
+from cluster.protocol.records.journal import FinalRecord, JudgedRecord, SignedRecord
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Signed, Subject
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.wallet import Wallet
 
 _SAME_STEP = 2
 """A node stores its co-signers' heads at most this many records after its signature."""
+
+
+# Shows from a co-signer's log that a node went on signing after a request was complete. No date is used.
+
+
+class Sequences:
+    """The order of requests in each log, computed when it is first needed."""
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._finals: dict[str, dict[bytes, int]] = {}
+        self._last_judged: dict[tuple[bytes, int, str], int] = {}
+
+    def signed_after(self, node: bytes, lineage: int, request_id: bytes, witness: RecordLog) -> bool:
+        """Return True if a node has recorded, by `lineage`, a signature that it made after a request was complete.
+
+        That holds if a co-signer first judged the later request after it had stored the earlier one's transaction.
+        """
+        if witness.file not in self._finals:
+            finals = reversed(list(witness.of(FinalRecord)))
+            self._finals[witness.file] = {record.request_id: entry.height for entry, record in finals}
+        key = node, lineage, witness.file
+        if key not in self._last_judged:
+            shared = self._signed_with(node, lineage, witness.identity)
+            verdicts = reversed(list(witness.of(JudgedRecord)))
+            first = {record.request_id: entry.height for entry, record in verdicts}
+            self._last_judged[key] = max((first[it] for it in shared if it in first), default=-1)
+        height = self._finals[witness.file].get(request_id)
+        return height is not None and height < self._last_judged[key]
+
+    def _signed_with(self, node: bytes, lineage: int, cosigner: bytes) -> set[bytes]:
+        requests = set()
+        sessions = self._run.sessions
+        for log in self._run.chains_of(node):
+            for body in (entry.body for entry in log.entries):
+                if isinstance(body, LineageRecord) and body.lineage > lineage:
+                    break
+                if isinstance(body, SignedRecord) and cosigner in sessions[body.spend_id][body.session_id]:
+                    requests.add(body.request_id)
+        return requests
 
 
 def check_signers(run: Run, result: Result) -> None:
@@ -182,3 +221,40 @@ def _cosigners(log: RecordLog, signed: Entry) -> dict[bytes, PeerHead]:
         if isinstance(entry.body, PeerHeads) and entry.body.at_ms == signed.body.at_ms:
             return {head.node: head for head in entry.body.heads}
     return {}
+
+
+# The part of audit rule N6 that verifies the stored transactions.
+
+
+def check_finals(run: Run, result: Result) -> None:
+    """Check that each stored transaction is validly signed."""
+    for chain in run.chains:
+        for entry, record in chain.of(FinalRecord):
+            if run.lacks_wallet(record.request_id):
+                continue
+            result.checked += 1
+            if fault := final_fault(run, record):
+                result.findings.append(
+                    Finding(chain.name, chain.file, fault, entry.height, record.request_id)
+                )
+
+
+def final_fault(run: Run, record: FinalRecord) -> str:
+    """Return what is wrong with a stored transaction, or "". Each is verified once, however many logs have it."""
+    key = (record.request_id, record.signatures, record.signers, record.transaction)
+    if key not in run.final_faults:
+        run.final_faults[key] = _fault(run, record)
+    return run.final_faults[key]
+
+
+def _fault(run: Run, record: FinalRecord) -> str:
+    subject = run.subject(record.request_id)
+    if isinstance(subject, str):
+        return f"stored a transaction whose request is missing or invalid: {subject}"
+    try:
+        transaction = subject.finalise(Signed(record.signatures, record.signers))
+    except BadRequest as bad:
+        return f"stored a transaction that does not verify: {bad}"
+    if transaction != record.transaction:
+        return "stored a transaction that does not match the signatures stored with it"
+    return ""

@@ -9,17 +9,17 @@ A spend that a node marks as asked needs approvals. The limits must also hold at
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
-from cluster.features.audit.asked import false_marks
 from cluster.features.audit.budget_model import (
     Spend,
     layers,
+    limits,
+    part_of,
     rules_of,
 )
 from cluster.features.audit.dates import Dates, Witnesses, joined_ms
-from cluster.features.audit.limit_checks import LimitCheck
 from cluster.features.audit.losses import missing_records
 from cluster.features.audit.node_books import NodeBook
 from cluster.features.audit.record_logs import Entry, RecordLog
@@ -27,8 +27,9 @@ from cluster.features.audit.recoveries import lineage_of
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
-from cluster.features.audit.tiers import ways_to_approve
+from cluster.features.audit.tiers import Way, ways_to_approve
 from cluster.features.audit.wallet_totals import check_wallet_limits
+from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.records.heads import LineageRecord
 from cluster.protocol.records.journal import AnswerRecord, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -36,8 +37,12 @@ from cluster.protocol.records.offline import OfflineRunRecord
 from cluster.protocol.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.channel_wallet import channel_quorum
+from cluster.protocol.wallets.wallet import Wallet
+from policy.judging.asked import budgets_of, has_allowance, spares_allowance
 from policy.judging.rescuing import is_rescue
-from policy.profile.profile import Profile
+from policy.profile.profile import Profile, Tier
+from policy.profile.windows import Per, Velocity
 
 PaymentSpends = Callable[[RecordLog, Result], Mapping[int, Spend]]
 """Returns a node's payments through channels, by the height of the record that books each."""
@@ -277,3 +282,92 @@ def _lock_of(run: Run, record: SignedRecord) -> int | None:
     """Return the transaction's nLockTime, or None. An air-gapped signer uses it to estimate the block height."""
     subject = run.subject(record.request_id)
     return None if isinstance(subject, str) else subject.spend.locktime or None
+
+
+# Checks, for rule N4, that a node left a spend out of its allowances only if the spend was approved.
+
+
+def false_marks(run: Run, chain: RecordLog) -> Iterator[Finding]:
+    """Yield a finding for each booking that is marked as asked without the approvals that some tier asks for."""
+    policies: dict[bytes, PolicyRecord] = {}
+    replies = Replies(run, chain.identity)
+    for entry in chain.entries:
+        replies.apply(entry)
+        match body := entry.body:
+            case PolicyRecord():
+                policies[entry.wallet_id] = body
+            case SignedRecord() | PaymentBooked() if body.asked:
+                policy = policies.get(entry.wallet_id) or policies.get(NO_WALLET)
+                profile = None if policy is None or body.grant else run.profile(policy)
+                if not _was_asked(profile, replies, body.spend_id):
+                    text = "left a spend out of its allowance without the approval that its policy asks for"
+                    yield Finding(chain.name, chain.file, text, entry.height, body.request_id)
+            case _:
+                pass
+
+
+def _was_asked(profile: Profile | None, replies: Replies, spend_id: bytes) -> bool:
+    files = [] if profile is None else [layer for layer in layers(profile) if has_allowance(layer)]
+    asks = ([tier.then.ask for tier in layer.tiers if spares_allowance(tier)] for layer in files)
+    by_owner = spend_id in replies.with_passphrase
+    return bool(files) and all(
+        any(ask and replies.meet(ask, spend_id, by_owner=by_owner) for ask in each) for each in asks
+    )
+
+
+# Compares a node's newest spend with its part of the limits and of the tiers' budgets, for rule N4.
+
+
+@dataclass(frozen=True, slots=True)
+class LimitCheck:
+    """The spend that was last added to `book`. `wallets` has its wallet in each share epoch that can apply."""
+
+    book: NodeBook
+    wallets: Sequence[Wallet]
+    spend: Spend
+
+    def breaches(self, layer: Profile, rule: Velocity) -> Iterator[str]:
+        """Yield each way in which the spend breaks the node's part of one limit."""
+        if self.book.is_exhausted(rule, self.spend):
+            yield f"signed after {self.book.exhausted_by}, before the limit's window ({rule.window}) had passed"
+        for breach in self.book.breaches(self.wallets[0].wallet_id, rule, self._parts(layer, rule)):
+            yield f"exceeded its share of a spending limit: {breach}"
+
+    def tier_breach(self, way: Way) -> str:
+        """Return a breach if the spend fits the budgets of no tier of some file that had to approve it, or ""."""
+        for layer, tiers in way:
+            # Describing a breach scans all spends, and an honest node often exceeds one tier and uses the next.
+            if any(self._surely_fits(layer, tier) for tier in tiers):
+                continue
+            texts = [
+                [text for rule in budgets_of(tier) for text in self.breaches(layer, rule)] for tier in tiers
+            ]
+            if all(texts):
+                return f"{texts[0][0]}, in tier `{tiers[0].name}`"
+        return ""
+
+    def _surely_fits(self, layer: Profile, tier: Tier) -> bool:
+        return all(
+            not self.book.is_exhausted(rule, self.spend)
+            and self.book.is_surely_within(self.wallets[0].wallet_id, rule, self._parts(layer, rule))
+            for rule in budgets_of(tier)
+        )
+
+    def _parts(self, layer: Profile, rule: Velocity) -> dict[str, int]:
+        of_payments = self.spend.by_channel and rule.per is Per.KIND
+        return {
+            key: max(_part(limit, layer, wallet, of_payments=of_payments) for wallet in self.wallets)
+            for key, limit in limits(rule).items()
+        }
+
+
+def _part(limit: int, layer: Profile, wallet: Wallet, *, of_payments: bool) -> int:
+    """Return how much of a wallet's `limit` one node may sign for, assuming the smallest quorum that can spend."""
+    allowed = layer.allowed_leaves
+    thresholds = [
+        route.approvals
+        for name, route in wallet.routes.items()
+        if not name or allowed is None or name in allowed
+    ]
+    w = channel_quorum(wallet.charter) if of_payments else 0
+    return part_of(limit, layer, t=max(1, min(thresholds)), n=wallet.charter.n, w=w)

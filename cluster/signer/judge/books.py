@@ -187,7 +187,7 @@ class Books:
 
 
 class _Older:
-    """Looks up a wallet's old signed spends in the record log (implements `policy.budget.older.Older`)."""
+    """Looks up a wallet's old signed spends in the record log (implements `policy.budget.book.Older`)."""
 
     def __init__(self, chain: RecordLog, wallet_id: bytes) -> None:
         self._log = chain

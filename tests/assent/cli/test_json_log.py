@@ -14,8 +14,7 @@ import pytest
 
 from assent.__main__ import run
 from assent._device.processes.json_log import json_stderr
-from assent._device.processes.processes import ServiceEnded
-from assent._device.processes.run_log import first_error
+from assent._device.processes.processes import ServiceEnded, first_error
 from assent._device.processes.supervisor import DeviceExit
 from assent.cli import device_run
 from assent.log import FORMAT_VARIABLE, Log

@@ -12,7 +12,7 @@ from worlds.nodes import OPEN, started
 
 from assent.cli.commands import run
 from assent.cli.member import commands
-from assent.cli.member.choosing import change_to_approve
+from assent.cli.member.answering import change_to_approve
 from assent.cli.member.screens import change_text
 from cluster.admin.member_checks import change_with
 from cluster.admin.member_effects import effects

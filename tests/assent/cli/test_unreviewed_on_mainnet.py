@@ -13,7 +13,7 @@ from assent._device.members.node_vacancies import Offer
 from assent._device.members.voters import ApproverVoter, NodeVoter
 from assent.cli.call import Call
 from assent.cli.commands import run
-from assent.cli.joining.terms import accepts_terms
+from assent.cli.joining.entering import accepts_terms
 from assent.cli.member import commands, new_nodes, voting
 from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.output import Output

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from assent._client.lightning.lnurl_texts import read_texts
+from assent._client.lightning.lnurl_fetching import read_texts
 from cluster.protocol.requests.payment_results import PayeeTexts
 
 

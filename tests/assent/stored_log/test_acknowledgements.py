@@ -12,8 +12,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.stored_clients import Faults, copy_of, standby_of, take_over, turn_on
 
 import assent
-from assent._client.stored_log.service_keep import KeepRequest
-from assent._client.stored_log.uploader import Uploader, forget_uploader
+from assent._client.stored_log.uploader import KeepRequest, Uploader, forget_uploader
 from assent.cli.commands import _assent
 from assent.cli.stored_client import _FOR_THE_WRITER
 from cluster.io.storage.datadir import DataDir

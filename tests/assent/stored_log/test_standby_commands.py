@@ -11,7 +11,7 @@ from assent._client.tokens.tokens import TokenStore
 from assent._device.stores.client_store import ClientStore
 from assent._device.stores.takeover import take_over_client
 from assent.events import ignore
-from assent.service.writer_watch import WriterWatch
+from assent.service.standby import WriterWatch
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.storage.files import write_private
 from cluster.process.party import unseal_seed

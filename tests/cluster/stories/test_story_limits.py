@@ -13,7 +13,7 @@ from worlds.world import ScriptedJudge, World
 
 from assent.cli.output import foreign
 from cluster.coordinator import keygens
-from cluster.coordinator.quorum import Candidate, choose, choose_exact
+from cluster.coordinator.choice import Candidate, choose, choose_exact
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import Decision, Hello, Kind

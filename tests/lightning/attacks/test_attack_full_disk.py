@@ -12,7 +12,7 @@ from assent._client.channels.health import health_of
 from assent._client.channels.totals import totals_of
 from cluster.features.channels.admin.facts import channel_wallets
 from cluster.features.channels.host import probes
-from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
+from cluster.features.channels.process.member_process import RESERVE_VARIABLE, DiskWatch
 from cluster.features.channels.protocol.abilities import abilities_of
 from cluster.features.channels.protocol.orders import Opening, Propose, ShowRevocation
 from cluster.features.channels.protocol.payment_orders import AskPreimage

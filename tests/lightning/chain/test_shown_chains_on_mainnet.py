@@ -13,8 +13,7 @@ from chain.forks import Fork
 from chain.headers import Headers, work_of
 from chain.source import ChainFault
 from cluster.features.channels.protocol.chain import ChainOffer
-from cluster.features.channels.signer.shared_chain import Ports, SharedChain
-from cluster.features.channels.signer.shown_views import PATIENCE_MS, _usable_tip
+from cluster.features.channels.signer.shared_chain import PATIENCE_MS, Ports, SharedChain, _usable_tip
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.blocks import HeadersAnswer
 from cluster.protocol.oracles.freshness import BEHIND_MS

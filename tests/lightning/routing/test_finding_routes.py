@@ -9,10 +9,9 @@ from worlds.graphs import NOW_S, generated, link, node, payable
 from lightning.gossip.graph import DOUBT_S, Edge, Graph
 from lightning.invoices import Hint
 from lightning.routing import search
-from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
+from lightning.routing.finding import MAX_PARTS, MIN_PART_MSAT, FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
 from lightning.routing.payment_graph import PaymentGraph
-from lightning.routing.splitting import MAX_PARTS, MIN_PART_MSAT
 
 TIP, MSAT = 1_000, 10_000_000
 

@@ -6,8 +6,7 @@ from worlds.graphs import CHAIN, NOW_S, announcement, node, node_announcement, u
 
 from lightning.gossip import graph as graphs
 from lightning.gossip.graph import Graph
-from lightning.gossip.intake import MAX_PULLS, MAX_QUEUED, PULL_EVERY_S, Intake
-from lightning.gossip.pulling import ANSWER_S, BATCH, MAX_LISTED
+from lightning.gossip.intake import ANSWER_S, BATCH, MAX_LISTED, MAX_PULLS, MAX_QUEUED, PULL_EVERY_S, Intake
 from lightning.gossip.verifying import BARE_S, MAX_AGE_S, MAX_AHEAD_S
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.gossip import (

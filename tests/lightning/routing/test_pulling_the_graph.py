@@ -7,11 +7,10 @@ import pytest
 from msgspec.structs import replace
 from worlds.graphs import CHAIN, NOW_S, announcement, node, node_announcement, payable, update
 
-from lightning.gossip import pulling
+from lightning.gossip import intake
 from lightning.gossip.graph import Graph
-from lightning.gossip.intake import MAX_QUEUED, PULL_EVERY_S, RESUME_S, Intake
+from lightning.gossip.intake import ANSWER_S, BATCH, MAX_QUEUED, PULL_EVERY_S, REPEAT_S, RESUME_S, Intake
 from lightning.gossip.loading import Loading
-from lightning.gossip.pulling import ANSWER_S, BATCH, REPEAT_S
 from lightning.routing.finding import FirstHop, NoRoute, Wish, find_routes
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.gossip import (
@@ -26,7 +25,7 @@ ALL = range(1, 21)
 
 @pytest.fixture(autouse=True)
 def _small_batches(monkeypatch):
-    monkeypatch.setattr(pulling, "BATCH", 2)
+    monkeypatch.setattr(intake, "BATCH", 2)
 
 
 @cache

@@ -17,7 +17,7 @@ from assent._client.retrying import ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import ServiceConfig
 from assent._client.syncing.state import KnownWallet, open_wallet
-from assent._device.renewal.client_records import pass_on_everything
+from assent._device.renewal.client_key import pass_on_everything
 from assent._device.renewal.companions import share_roster_store, write_keys
 from assent.cli.commands import run
 from assent.events import ignore

@@ -16,8 +16,8 @@ from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry,
 from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.requests import CloseChannel, Request
 from cluster.features.channels.protocol.signing_orders import ClaimParts, Nonces
+from cluster.features.channels.signer.changes import Retired
 from cluster.features.channels.signer.fellows import _payloads
-from cluster.features.channels.signer.retirement_relay import Retired
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import Kind

@@ -7,7 +7,6 @@ from functools import partial
 
 from cluster.errors import StateError
 from cluster.features.airgap.device import changes
-from cluster.features.airgap.device.freezes import warn_of_freezes
 from cluster.features.airgap.device.held_nonces import HeldNonces
 from cluster.features.airgap.device.members import advance_members
 from cluster.features.airgap.device.owner import Owner
@@ -21,12 +20,15 @@ from cluster.protocol.messages.offline import Drilled
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.drills import DrillPassed, DrillSigned
 from cluster.protocol.records.journal import WalletComplete
+from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.drills import alone, round_id
+from cluster.protocol.requests.passed_freezes import verified_freezes
 from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
+from policy.profile.wording import remaining
 
 _SKIPPABLE_KINDS = frozenset({Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
 """Message kinds that even an honest coordinator may relay in invalid form. An invalid one does not abort the run."""
@@ -185,3 +187,26 @@ def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled
     turn.store(DrillSigned(at_ms, drill, 0, session_id, pubnonces, psigs, policy_ms), wallet.wallet_id)
     turn.store(DrillPassed(at_ms, drill, (me,)), wallet.wallet_id)
     return Drilled(wallet.wallet_id, pubnonces[0], psigs[0])
+
+
+# Warns an air-gapped signer's owner of running freezes. It does not obey them, since it could never end one.
+
+
+def warn_of_freezes(run: OfflineRun, owner: Owner) -> None:
+    """Name each wallet that a freeze in the bundle covers at the bundle's date, and who froze it."""
+    node, longest_ms = run.node, dict[tuple[bytes, bytes], int]()
+    for freeze in verified_freezes(run.brought.bundle.freezes, node.roster):
+        issuer = freeze.header.sender
+        for wallet_id in node.keygen.wallets:
+            is_covered = freeze.header.wallet_id in {wallet_id, NO_WALLET}
+            if is_covered and node.roster.standing(issuer, wallet_id).may_act:
+                left_ms = freeze.left_ms(run.now.wall_ms, node.freezes.received.most_ms(wallet_id))
+                longest_ms[wallet_id, issuer] = max(left_ms, longest_ms.get((wallet_id, issuer), 0))
+    for (wallet_id, issuer), left_ms in longest_ms.items():
+        if left_ms:
+            name = node.roster.name_of(issuer)
+            owner.tell(
+                f"WARNING: {name} froze wallet {node.keygen.wallets[wallet_id].charter.name} for {remaining(left_ms)} "
+                f"more; this device does not enforce that, so ask {name} why before you approve anything but a rescue "
+                "or a spend to the wallet itself"
+            )

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from cluster.admin.end_words import end_date
 from cluster.errors import NonceError, Refused, UsageError, one_line
 from cluster.features.airgap.device.held_nonces import HeldNonces
-from cluster.features.airgap.device.old_rejections import review_rejections
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun
 from cluster.features.airgap.device.verified_quorum import VerifiedQuorum, verify_quorums
@@ -19,6 +19,8 @@ from cluster.protocol.messages.kinds import Decision, Kind, Nonces, PartialSigna
 from cluster.protocol.messages.offline import HeldOffline, SignedOffline
 from cluster.protocol.messages.statements import statement_of
 from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.rejections import RejectionEnded
+from cluster.protocol.requests.precedents import BINDS_MS
 from cluster.protocol.wallets.scheme import Signer
 from cluster.signer.node.owner_commands import NothingToAnswer
 from cluster.signer.node.requests.ticket import State, Ticket
@@ -284,3 +286,32 @@ def _sign_and_store(
     record = node.signing.orders.keep(ticket, session_id, quorum.digest, part, turn)
     node.signing.tickets.note_paid(ticket, turn)  # this device never sees the finished transaction
     return record
+
+
+# Shows the dates of the rejections that bind a payment's payees, and lets the signer's owner end those that are over.
+#
+# The signer has no clock, and the coordinator could falsify a bundle's date. So that date only decides whether to ask.
+
+
+def review_rejections(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
+    """Go through the rejections of other payments to these payees. A rejected transaction itself stays rejected."""
+    precedents = run.node.signing.tickets.precedents
+    if not ticket.live or precedents.is_refused(ticket.subject):
+        return
+    refusals = {(it.said_at_ms, it.identity) for it in precedents.refusals_of(ticket.subject)}
+    for said_at_ms, key in sorted(refusals):
+        person = run.node.roster.person(key)
+        if person is None or key in run.premises.judge.suspensions.keys:
+            continue
+        until_ms = said_at_ms + BINDS_MS
+        owner.tell(
+            f"{person.name} rejected a payment to a payee of this one on {end_date(said_at_ms)}. "
+            f"Its payees need {person.name}'s approval until {end_date(until_ms)}, but this device has no clock."
+        )
+        if run.now.wall_ms >= until_ms and owner.ends_rejection(person.name, until_ms):
+            run.do(partial(_end, run, ticket, RejectionEnded(run.now.wall_ms, key, said_at_ms)))
+
+
+def _end(run: OfflineRun, ticket: Ticket, ended: RejectionEnded, turn: Turn) -> None:
+    turn.store(ended)
+    run.node.signing.verdicts.judge_again(ticket, turn)

@@ -7,23 +7,22 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from cluster.features.channels.host.channel import ChannelWorkers
-from cluster.features.channels.host.channel_dates import Dates
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.means import Means
 from cluster.features.channels.host.opening import overdue_funding
 from cluster.features.channels.host.status import lasting_trouble, live_channel, status_of
-from cluster.features.channels.host.timeline import Timeline
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.ability import Ability, ability_of, condition_of
+from cluster.features.channels.protocol.ability import BRIEF_S, Ability, ability_of, condition_of
+from cluster.features.channels.protocol.accounts import ChannelDates
 from cluster.features.channels.protocol.channel_facts import ChannelFacts
 from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import HostedChannel, Status
+from cluster.features.channels.protocol.requests import MAX_SHOWN, HostedChannel, Status
 from cluster.protocol.requests.channel_results import ChannelCondition
 from lightning.log.book_life import Paces
 from lightning.log.capacity import is_small
 from lightning.log.queries import receivable_msat
-from lightning.values import Refusal
+from lightning.values import Refusal, Value
 
 FOLLOW_EVERY_MS = 1_000
 
@@ -35,6 +34,12 @@ _IN_TRANSIT = (ChannelCondition.OPENING, ChannelCondition.CLOSING)
 _UNANSWERED = Refusal(
     Trouble.PEER_UNREACHABLE, "the peer is connected, but does not answer the channel's last update"
 )
+
+STEADY_MS = 120_000
+"""How long a stuck channel must be ready to count as mended. Many are ready briefly after each reconnection."""
+
+_OWN_CLOCK = (ChannelCondition.OPENING, ChannelCondition.CLOSING, ChannelCondition.ENDED)
+_MAX_U32 = 2**32 - 1
 
 
 class Accounts:
@@ -198,3 +203,91 @@ def _cause(workers: ChannelWorkers, listed: HostedChannel) -> Refused | None:
     if trouble is None or trouble.tag == Trouble.NO_COINS:
         return shown(_UNANSWERED) if _is_unanswered(hosted) else None
     return trouble
+
+
+# Remembers when channels were funded and closed, so that a client which was off can date them.
+
+
+class Dates:
+    """Stores at most two small records for each channel."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._wallet, self._shelf = wallet, wallet.shelves.add("channel-dates", ChannelDates)
+
+    def follow(self, hosted: Hosted) -> None:
+        """Store the time if a block has the channel's funding or its close for the first time."""
+        if (view := hosted.note.view) is None or not view.funding_height:
+            return
+        now_ms, known = self._wallet.context.turn.now.wall_ms, self._shelf.open.get(hosted.id)
+        if known is None or (view.closing_height and not known.closed_ms):
+            funded_ms = now_ms if known is None else known.funded_ms
+            dates = ChannelDates(hosted.id, funded_ms, now_ms if view.closing_height else 0)
+            self._shelf.put(dates, hosted.id, is_open=True)
+
+    def shown(self) -> tuple[ChannelDates, ...]:
+        """Return those of the channels that a status lists."""
+        return tuple(filter(None, map(self._shelf.open.get, self._wallet.records.notes)))[-MAX_SHOWN:]
+
+
+# Remembers across restarts since when a channel has not been ready.
+
+
+class _Since(Value, frozen=True):
+    """The start of a wait, on the wall clock. All conditions of an open channel share the `kind` ""."""
+
+    kind: str
+    at_ms: int
+    height: int
+
+
+class Timeline:
+    """The past of one wallet's channels. A brief wait is not stored, so a peer cannot fill the disk by reconnecting."""
+
+    def __init__(self, wallet: WalletParts, shelf: str) -> None:
+        self._wallet = wallet
+        self._stored = wallet.shelves.add(shelf, _Since)
+        self._brief: dict[bytes, _Since] = {}
+        self._ready_at_ms: dict[bytes, int] = {}
+
+    def follow(self, key: bytes, condition: ChannelCondition) -> None:
+        """Take note of a channel's condition now."""
+        if condition is ChannelCondition.READY:
+            self._end_wait(key)
+        else:
+            self._wait(key, condition.value if condition in _OWN_CLOCK else "")
+
+    def tidy(self) -> None:
+        """Forget the channels that have left the log."""
+        state = self._wallet.records.state
+        if gone := [key for key in self._stored.open if state.channel(key) is None]:
+            self._stored.drop(*gone)
+        self._brief = {key: since for key, since in self._brief.items() if state.channel(key)}
+
+    def waited(self, channel_id: bytes) -> tuple[int, int]:
+        """Return for how many seconds and blocks a channel has not been ready."""
+        since = self._brief.get(channel_id) or self._stored.open.get(channel_id)
+        if since is None:
+            return 0, 0
+        seconds = (self._wallet.context.turn.now.wall_ms - since.at_ms) // 1_000
+        blocks = self._wallet.members.tip() - since.height if since.height else 0
+        return min(max(0, seconds), _MAX_U32), max(0, blocks)
+
+    def _wait(self, key: bytes, kind: str) -> None:
+        now_ms, tip = self._wallet.context.turn.now.wall_ms, self._wallet.members.tip()
+        self._ready_at_ms.pop(key, None)
+        since = self._brief.get(key) or self._stored.open.get(key)
+        if since is None or since.kind != kind:
+            since = self._brief[key] = _Since(kind, now_ms, tip)
+        elif tip and not since.height:
+            since = self._brief[key] = _Since(kind, since.at_ms, tip)
+        if key in self._brief and (now_ms - since.at_ms >= 1_000 * BRIEF_S or tip > since.height):
+            self._stored.put(self._brief.pop(key), key, is_open=True)
+
+    def _end_wait(self, key: bytes) -> None:
+        self._brief.pop(key, None)
+        if (since := self._stored.open.get(key)) is None:
+            return
+        now_ms = self._wallet.context.now_ms
+        if since.kind or now_ms - self._ready_at_ms.setdefault(key, now_ms) >= STEADY_MS:
+            self._stored.drop(key)
+            self._ready_at_ms.pop(key, None)

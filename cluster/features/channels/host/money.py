@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from msgspec.structs import replace
 
 from cluster.features.channels.host import filling
@@ -20,9 +22,9 @@ from cluster.features.channels.host.paying.returns import Returns
 from cluster.features.channels.host.probes import Probes
 from cluster.features.channels.host.receiving import Receiver
 from cluster.features.channels.host.route_hints import hint_news
-from cluster.features.channels.host.settlements import Settlements
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.host.unstored import Unstored
+from cluster.features.channels.protocol.accounts import Settlement, held_msat
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder
 from cluster.features.channels.protocol.loop_returns import ShowReturn
 from cluster.features.channels.protocol.movements import AskMovements
@@ -46,10 +48,10 @@ from cluster.features.channels.protocol.payments import (
     UseHint,
 )
 from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.protocol.requests import RefusedForwards
+from cluster.features.channels.protocol.requests import MAX_SHOWN, RefusedForwards
 from cluster.protocol.messages.codec import Message
-from lightning.log.state import RULES, State
-from lightning.log.steps import CertifiedEntry
+from lightning.log.state import RULES, Channel, Stage, State
+from lightning.log.steps import CertifiedEntry, FactKind, Seen
 from lightning.terms import Htlc
 from lightning.values import Refusal
 
@@ -230,3 +232,50 @@ class Money:
         if (accepted := self._wallet.records.state.accepted_for(payment_hash)) is not None:
             self.invoices.mark_paid(accepted, preimage)
         self.payer.fulfilled(payment_hash, preimage)
+
+
+# Keeps the last figures of closed channels, so that a client which was off can still complete its accounts.
+
+
+class Settlements:
+    """One `Settlement` for each closed channel that has paid out an HTLC on chain, or has left the log."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._records, self._shelf = wallet.records, wallet.shelves.add("settlements", Settlement)
+
+    def shown(self) -> tuple[Settlement, ...]:
+        """Return those of the channels that a status lists."""
+        return tuple(filter(None, map(self._shelf.open.get, self._records.notes)))[-MAX_SHOWN:]
+
+    def follow(self, before: State, proof: CertifiedEntry | None, missed: Container[bytes]) -> None:
+        """Store what the entry after `before` has decided. Without the entry, nothing is known."""
+        steps = () if proof is None else proof.entry.steps
+        seen = dict.fromkeys(step.fact.channel for step in steps if isinstance(step, Seen))
+        for channel in filter(None, map(before.channel, seen)):
+            # One entry can close a channel and end its HTLCs.
+            stage = (self._records.state.channel(channel.id) or channel).stage
+            if proof is not None and stage is Stage.CLOSED and channel.ours:
+                self._follow(before, channel, proof, missed)
+
+    def _follow(
+        self, before: State, channel: Channel, proof: CertifiedEntry, missed: Container[bytes]
+    ) -> None:
+        facts = (step.fact for step in proof.entry.steps if isinstance(step, Seen))
+        ends = {fact.htlc: fact.kind for fact in facts if fact.channel == channel.id}
+        has_left = self._records.state.channel(channel.id) is None
+        # The log counts an HTLC as sent if it is still open when its channel leaves.
+        unstated = FactKind.HTLC_CLAIMED if has_left else None
+        parts = (
+            part
+            for held in before.payments + before.forwards
+            for part in held.parts
+            if part.channel == channel.id
+        )
+        claimed_msat = sum(
+            part.msat for part in parts if ends.get(part.id, unstated) is FactKind.HTLC_CLAIMED
+        )
+        if claimed_msat or has_left:
+            if (earlier := self._shelf.open.get(channel.id)) is not None:
+                claimed_msat += earlier.claimed_msat
+            sums = channel.proposal.push_msat, held_msat(before, channel, missed), claimed_msat
+            self._shelf.put(Settlement(channel.id, *sums), channel.id, is_open=True)

@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
 
 from cluster.features.channels.host.allowances import Allowances
-from cluster.features.channels.host.demand import Demand
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.invoices import Issued, check_payable, signed_text
@@ -15,8 +14,8 @@ from cluster.features.channels.host.troubles import Trouble, shown
 from cluster.features.channels.protocol.abilities import from_strangers
 from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.payments import InvoiceNews, NewInvoice, PayTrouble, UnstoredInvoice
-from cluster.features.channels.protocol.receivable import Sale
-from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
+from cluster.features.channels.protocol.receivable import MAX_SALES, Receivable, Sale, Sales
+from cluster.features.channels.protocol.unstored import ADDRESS_ROUTE, LIFE_S, read_metadata
 from curve import SecretScalar
 from lightning import invoices
 from lightning.values import Refusal
@@ -27,6 +26,11 @@ MAX_SIGNED, SIGN_EVERY_MS = 20_000, 2
 _LONGEST_HELD_S = 2 * LIFE_S
 _GAP = b"height"
 _MAX_MSAT = 21 * 10**17
+
+REMEMBERED_MS = 86_400_000
+
+_SMALL_TIP_MSAT = 100_000
+"""An address works while it can receive this. Its payers choose the amount, so theirs must raise no alert."""
 
 
 class Unstored:
@@ -123,3 +127,37 @@ def _terms(asked: UnstoredInvoice) -> NewInvoice:
     if (terms := read_metadata(asked.payment_hash, asked.metadata)) is None:
         raise Refusal(Trouble.BAD_REQUEST, "the invoice's metadata is malformed")
     return NewInvoice(terms.lock, terms.expires_s - LIFE_S, LIFE_S, asked.note, asked.description_hash)
+
+
+# Remembers what public routes have lately asked for, since their prices are only in a web server's settings.
+
+
+class Demand:
+    """The last amount of each route, in memory only. Times are monotonic."""
+
+    def __init__(self) -> None:
+        self._asked: dict[bytes, tuple[int, int]] = {}
+
+    def note(self, route: bytes, msat: int, now_ms: int) -> None:
+        """Note a request for an invoice, whether or not it is refused."""
+        self._asked.pop(route, None)
+        self._asked[route] = msat, now_ms
+        if len(self._asked) > MAX_SALES:
+            del self._asked[next(iter(self._asked))]
+
+    def sales(self, now_ms: int) -> tuple[Sale, ...]:
+        """Return the routes that were asked within a day."""
+        return tuple(
+            Sale(route.decode(errors="replace"), msat, msat)
+            for route, (msat, at_ms) in sorted(self._asked.items())
+            if now_ms - at_ms < REMEMBERED_MS
+        )
+
+
+def judged_sales(asked: Sales, receivable: Receivable) -> Sales:
+    """Return the routes with the amounts by which findings judge them: a price, or for an address a small tip."""
+    tip_msat = max(_SMALL_TIP_MSAT, min((least for least, _ in receivable.ranges_msat), default=0))
+    return tuple(
+        Sale(sale.route, _SMALL_TIP_MSAT, tip_msat) if sale.route.startswith(ADDRESS_ROUTE) else sale
+        for sale in asked
+    )

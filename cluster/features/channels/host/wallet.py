@@ -15,7 +15,6 @@ from cluster.features.channels.host.aliases import AliasKeeper
 from cluster.features.channels.host.announcements import Announcements
 from cluster.features.channels.host.channel import ChannelWorkers
 from cluster.features.channels.host.context import Context
-from cluster.features.channels.host.demand import judged_sales
 from cluster.features.channels.host.false_locks import FalseLocks
 from cluster.features.channels.host.forward_screening import forward_list
 from cluster.features.channels.host.handover import HandoverLeader
@@ -43,6 +42,7 @@ from cluster.features.channels.host.succession import Succession
 from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.trial import Trials
 from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.host.unstored import judged_sales
 from cluster.features.channels.host.visits import Visits
 from cluster.features.channels.protocol.abilities import abilities_of, from_strangers
 from cluster.features.channels.protocol.ability import Ability

@@ -27,10 +27,9 @@ from cluster.features.channels.protocol.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Report
 from cluster.features.channels.signer.batches import reply_to
 from cluster.features.channels.signer.fellows import Fellow, Fellows
-from cluster.features.channels.signer.leading import Leader
+from cluster.features.channels.signer.leading import Leader, StateOffers
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.shown_entries import with_shown
-from cluster.features.channels.signer.state_offers import StateOffers
 from cluster.features.channels.signer.summaries import Summaries
 from cluster.protocol.machine.turn import Turn
 from lightning.log.queries import known_preimages

@@ -5,20 +5,21 @@ It trusts no summary: each signer judges by its own state and view, as it does f
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
 from cluster.features.channels.protocol.claims import REPORT_LIFE_MS, ClaimLeader, output_of
 from cluster.features.channels.protocol.exchange import Answer, Ask, Summary
 from cluster.features.channels.protocol.exits import complete_exit, latest_take
-from cluster.features.channels.protocol.orders import AskExit, ExitOpening, Order, Publish
+from cluster.features.channels.protocol.orders import AskExit, CatchUp, ExitOpening, Order, Publish
+from cluster.features.channels.protocol.pieces import AskPieces
 from cluster.features.channels.protocol.signing_orders import AskClaimNonces, SignClaim
+from cluster.features.channels.protocol.transfer import Sender
 from cluster.features.channels.signer.batches import reply_to
 from cluster.features.channels.signer.fellows import Fellow, Fellows
 from cluster.features.channels.signer.member import Member
-from cluster.features.channels.signer.patience import Patience
-from cluster.features.channels.signer.state_offers import StateOffers
+from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.wallets.frost import FrostKey
 from lightning.log.steps import Entry
@@ -150,3 +151,48 @@ class Leader:
         fellow = Fellow(self._membership.wallet_id, self._membership.group.members[index])
         if fellow in self._fellows.connected(fellow.wallet_id, turn.now.monotonic_ms):
             self._fellows.send(fellow, turn, item)
+
+
+# Leaves a duty to others for a while, so that an ordinary day causes no work between members.
+
+
+class Patience[K: Hashable]:
+    """Finds the keys that have been there at every look for `wait_ms`. They are in `late`."""
+
+    def __init__(self, wait_ms: int) -> None:
+        self._wait_ms = wait_ms
+        self._late_at_ms: dict[K, int] = {}
+        self.late: set[K] = set()
+
+    def look(self, keys: Iterable[K], now_ms: int) -> None:
+        """Take the keys that are there now."""
+        self._late_at_ms = {key: self._late_at_ms.get(key, now_ms + self._wait_ms) for key in keys}
+        self.late = {key for key, at_ms in self._late_at_ms.items() if at_ms <= now_ms}
+
+    def due_ms(self) -> int | None:
+        """Return when the next key will be late, or None."""
+        return min((at_ms for key, at_ms in self._late_at_ms.items() if key not in self.late), default=None)
+
+
+# Brings a member's certified state to the fellows that are behind.
+
+
+class StateOffers:
+    """One member's side of each fellow's catch-up."""
+
+    def __init__(self, membership: Membership, fellows: Fellows) -> None:
+        self._membership, self._fellows, self._sender = membership, fellows, Sender()
+
+    def offer(self, fellow: Fellow, turn: Turn) -> None:
+        """Send the state, or its first pieces."""
+        if (newest := self._newest()) is not None:
+            self._fellows.send(fellow, turn, self._sender.offer(fellow, newest, turn.now.monotonic_ms))
+
+    def answer(self, fellow: Fellow, ask: AskPieces, turn: Turn) -> None:
+        """Send what a fellow still lacks."""
+        if (newest := self._newest()) is not None:
+            self._fellows.send(fellow, turn, *self._sender.answer(fellow, ask, newest, turn.now.monotonic_ms))
+
+    def _newest(self) -> CatchUp | None:
+        state, certificate = self._membership.state, self._membership.certificate
+        return None if certificate is None else CatchUp(state, certificate)

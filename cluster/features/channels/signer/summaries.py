@@ -11,8 +11,8 @@ from cluster.features.channels.protocol.exchange import MAX_OPENINGS, MAX_PREIMA
 from cluster.features.channels.protocol.fair_shares import in_turn
 from cluster.features.channels.protocol.orders import Publish, ShowRevocation
 from cluster.features.channels.protocol.reports import Report
+from cluster.features.channels.signer.leading import Patience
 from cluster.features.channels.signer.member import Member
-from cluster.features.channels.signer.patience import Patience
 from cluster.features.channels.signer.revocations import outdating
 from cluster.features.channels.signer.shown_entries import Shown, acked_by, with_own
 from cluster.protocol.machine.turn import Turn

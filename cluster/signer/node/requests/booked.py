@@ -1,4 +1,4 @@
-"""What a node's requests need from `cluster.features.channels.signer.payment_withdrawals`. Only type checkers load
+"""What a node's requests need from `cluster.features.channels.signer.payments`. Only type checkers load
 this.
 """
 

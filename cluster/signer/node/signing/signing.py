@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
@@ -25,6 +26,7 @@ from cluster.protocol.messages.kinds import (
 )
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.requests.precedents import coins_in
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
@@ -34,10 +36,10 @@ from cluster.signer.node.deciding.people import People
 from cluster.signer.node.deciding.request_stops import RequestStops
 from cluster.signer.node.deciding.verdicts import Verdicts
 from cluster.signer.node.requests.known_payees import KnownPayees
+from cluster.signer.node.requests.stopped_tags import STOP_CODES, stop_codes
 from cluster.signer.node.requests.ticket import State, Ticket
 from cluster.signer.node.requests.tickets import Tickets
 from cluster.signer.node.signing.orders import Orders
-from cluster.signer.node.signing.tag_stops import obey_tag_stops
 from cluster.signer.node.vault import Vault
 from cluster.signer.peers.heads import ROLLBACK, HeadHandler
 from cluster.signer.peers.heartbeats import BeatHandler
@@ -199,3 +201,21 @@ class SigningHandler:
         """Wipe the nonces of all requests, for example because this process's memory may have been cloned."""
         for ticket in self.tickets.whole.values():
             self.verdicts.drop_nonces(ticket)
+
+
+# Makes a node obey its clients' revocations and withdrawals, in the requests that are open.
+
+
+def obey_tag_stops(board: Board, tickets: Tickets, verdicts: Verdicts) -> None:
+    """Judge the open requests again whenever a new stop names one of their tags."""
+
+    def refuse_stopped(stops: Sequence[Kept], turn: Turn) -> None:
+        for ticket in tickets.live():
+            subject = ticket.subject
+            codes = stop_codes(board, subject.client, subject.tags, turn.now)
+            if codes and ticket.judgement.decision is not Decision.REFUSE:
+                verdicts.again(ticket, turn, codes[0])
+            if codes and ticket.signed:  # an air-gapped signer has counted it
+                tickets.paid_payees.note_stopped(coins_in(subject.spend), ticket.wallet_id, turn)
+
+    board.watch(STOP_CODES, refuse_stopped)

@@ -26,7 +26,7 @@ from assent._device.joining import join
 from assent._device.joining.device import Device
 from assent._device.joining.driver import Driver, begin_pairing
 from assent._device.joining.events import InvitationReused, RepeatedAttempts
-from assent._device.joining.second_coordinator import CoordinatorOffer
+from assent._device.joining.join import CoordinatorOffer
 from assent.cli.joining.status import awaited
 from assent.events import ignore
 from cluster.errors import PeerError, Refused

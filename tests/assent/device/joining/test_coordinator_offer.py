@@ -10,10 +10,10 @@ from worlds.pairings import fresh_invitation, meet, raises_code, seat, table
 
 from assent._device.directory.datadir import kdf_cost
 from assent._device.directory.setup_progress import PROGRESS_VERSION, Progress
-from assent._device.joining import second_coordinator
+from assent._device.joining import join
 from assent._device.joining.device import Device
 from assent._device.joining.events import HostsCoordinator, OfferNotTaken
-from assent._device.joining.second_coordinator import CoordinatorOffer
+from assent._device.joining.join import CoordinatorOffer
 from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.own_address import address_towards
@@ -47,7 +47,7 @@ def paired(device, offer, *, is_last=False):
 
 
 def test_another_computer_on_the_local_network_offers_one_unless_its_owner_declines(desk, monkeypatch):
-    monkeypatch.setattr(second_coordinator, "address_towards", lambda host: "127.0.0.2")
+    monkeypatch.setattr(join, "address_towards", lambda host: "127.0.0.2")
     assert endpoint(CoordinatorOffer("", ""), desk) == "tcp://127.0.0.2:7711"
     assert endpoint(CoordinatorOffer("none", ""), desk) == ""
     desk.name = "x" * 20  # too long for a coordinator's name

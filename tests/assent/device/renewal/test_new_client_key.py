@@ -32,9 +32,14 @@ from assent._client.tokens.tokens import TokenOrder, create_token, read_tokens
 from assent._device.directory.datadir import kdf_cost
 from assent._device.keys.passphrase import change_passphrase
 from assent._device.renewal import renewal
-from assent._device.renewal.client_key import StoreUnread, change_client_key, check_source, make_next_key
+from assent._device.renewal.client_key import (
+    StoreUnread,
+    change_client_key,
+    check_source,
+    make_next_key,
+    pass_on_everything,
+)
 from assent._device.renewal.client_plan import plan_seed, planning_client, read_plan
-from assent._device.renewal.client_records import pass_on_everything
 from assent._device.renewal.companions import due_companions, share_roster_store
 from assent._device.renewal.retiring import advance, is_client_due
 from assent._device.stores.logins import former_store_ids

@@ -183,7 +183,7 @@ def test_a_long_history_shows_progress(
 ) -> None:
     arguments = ["audit", "--databases-only", *datadirs(place)]
     assert (run(arguments), capsys.readouterr().err) == (0, "")
-    monkeypatch.setattr("cluster.features.audit.progress.EVERY", 5)
+    monkeypatch.setattr("cluster.features.audit.run.EVERY", 5)
     assert run(arguments) == 0
     shown = capsys.readouterr().err
     assert all(f"checking {step}" in shown for step in ("records of", "N1", "N2", "N3", "N4", "N6"))

@@ -11,8 +11,8 @@ from worlds.state_stores import KINDS, made_store
 from worlds.waiting import eventually
 
 from cluster.errors import StateError, StorageFault
-from cluster.features.channels.process.disk_watch import RESERVE_VARIABLE, DiskWatch
 from cluster.features.channels.process.history import HistorySweep
+from cluster.features.channels.process.member_process import RESERVE_VARIABLE, DiskWatch
 from cluster.io.state_store import DirectoryStore, StoreUnavailable, reading, writing
 from cluster.io.state_store.checking import check_against_mark
 from cluster.io.state_store.findings import Code, StoreFault

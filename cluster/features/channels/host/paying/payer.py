@@ -12,7 +12,6 @@ from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.next_entry import NextEntry
-from cluster.features.channels.host.pacing import WAIT_MS
 from cluster.features.channels.host.paying.arrivals import Arrivals
 from cluster.features.channels.host.paying.entering import can_wait, end_payments, enter_payments
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, Judging
@@ -23,6 +22,7 @@ from cluster.features.channels.host.paying.planning import quote
 from cluster.features.channels.host.paying.screening import Screening
 from cluster.features.channels.host.paying.sending import Sending
 from cluster.features.channels.host.paying.telling import Proven, Teller
+from cluster.features.channels.host.peers import WAIT_MS
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.protocol.payment_orders import ShowEnded
 from cluster.features.channels.protocol.payments import (

@@ -36,7 +36,7 @@ from assent.service.status import StatusBoard
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.channels.admin import findings as channel_findings
-from cluster.features.channels.admin import forwarding, sales, stuck
+from cluster.features.channels.admin import sales, stuck
 from cluster.features.channels.admin.figures import missing_sats
 from cluster.features.channels.admin.health import member_health
 from cluster.features.channels.protocol import false_locks, lost_books
@@ -313,7 +313,7 @@ def test_without_money_in_channels_every_finding_is_a_reminder():
 def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
     source = "".join(
         Path(module.__file__).read_text()
-        for module in (channel_findings, false_locks, forwarding, lost_books, sales, stuck)
+        for module in (channel_findings, false_locks, stuck, lost_books, sales, stuck)
     )
     codes = set(re.findall(r'"(channel-[a-z-]+)"', source))
     page = (REPOSITORY / "docs/reference/metrics.md").read_text()

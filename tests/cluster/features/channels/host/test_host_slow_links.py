@@ -8,11 +8,11 @@ from worlds.distant_channels import MSAT, PEER, Distant
 from worlds.forwarding import send_terms
 from worlds.forwarding_host import Router
 
-from cluster.features.channels.host import order_window, peers
+from cluster.features.channels.host import outbox as order_window
+from cluster.features.channels.host import peers
 from cluster.features.channels.host.log_leader import ANSWER_WAIT_MS, EMPTY_ENTRY_AFTER_MS
 from cluster.features.channels.host.money import REFILL_MS
-from cluster.features.channels.host.order_window import KEEP_MS, WINDOW_BYTES, OrderWindow
-from cluster.features.channels.host.outbox import Outbox
+from cluster.features.channels.host.outbox import KEEP_MS, WINDOW_BYTES, OrderWindow, Outbox
 from cluster.features.channels.host.preimage_relay import PreimageRelay
 from cluster.features.channels.host.preimages import ENTER_AFTER_MS
 from cluster.features.channels.host.rounds import RESEND_MS, STEADY_ORDERS

@@ -8,8 +8,13 @@ import pytest
 from worlds.graphs import NOW_S, announcement, generated, node, node_announcement, update
 
 from cluster.features.channels.host.ports import Connected, Received
-from cluster.features.channels.process.gossip_file import GossipFile
-from cluster.features.channels.process.gossip_work import PER_SECOND, PER_TURN, SAVE_EVERY_S, GossipWork
+from cluster.features.channels.process.gossip_work import (
+    PER_SECOND,
+    PER_TURN,
+    SAVE_EVERY_S,
+    GossipFile,
+    GossipWork,
+)
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.gossip import NodeAnnouncement
 from lightning.wire.messages import UpdateFee

@@ -10,7 +10,7 @@ from worlds.channels import Cluster
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
-from cluster.features.channels.process.member_sockets import RETRY_S, MemberSockets
+from cluster.features.channels.process.member_process import RETRY_S, MemberSockets
 from cluster.io.transport import Arrived
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.members import Fellow, MemberLinks

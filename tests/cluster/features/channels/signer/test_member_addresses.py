@@ -12,8 +12,14 @@ from worlds.channels import Cluster
 
 from assent._client.channels.host_reliance import HostNeeded, warn_if_host_needed
 from cluster.features.channels.protocol.addresses import Address, Addresses, sign_address, standing_by
-from cluster.features.channels.signer.addresses import NEEDS_HOST, WARN_AFTER_MS, LinkState, Listening
-from cluster.features.channels.signer.directory import STORE_EVERY_MS, STORED_AT_ONCE
+from cluster.features.channels.signer.addresses import (
+    NEEDS_HOST,
+    STORE_EVERY_MS,
+    STORED_AT_ONCE,
+    WARN_AFTER_MS,
+    LinkState,
+    Listening,
+)
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind
 from lightning.values import decode, encode

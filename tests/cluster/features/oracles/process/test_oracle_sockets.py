@@ -25,7 +25,7 @@ from cluster.features.oracles.process.links import (
     RECONNECT_S,
     OracleLinks,
 )
-from cluster.features.oracles.process.server import BLOCKS_AT_ONCE, QUERIES_AT_ONCE, OracleServer
+from cluster.features.oracles.process.standalone import BLOCKS_AT_ONCE, QUERIES_AT_ONCE, OracleServer
 from cluster.features.oracles.process.wire import (
     WireQuery,
     read_queries,

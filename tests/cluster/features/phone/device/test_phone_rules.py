@@ -14,7 +14,7 @@ from worlds.suppliers import ACME, COMPANY, PEOPLE, address
 
 from cluster.admin.node_policies import NodePolicy
 from cluster.errors import AuthenticationError, PeerError, UsageError
-from cluster.features.phone.device import policy_cost
+from cluster.features.phone.device import person_policies
 from cluster.features.phone.device.acts import ACTS, Call
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.policy_answers import ActivePolicy
@@ -40,7 +40,7 @@ def descriptor(path="/0/*", first=0, last=999):
 
 
 def explained(text, base=None):
-    return policy_cost.explain_within_limits(NodePolicy("node0", 1, None, 0, text, base))
+    return person_policies.explain_within_limits(NodePolicy("node0", 1, None, 0, text, base))
 
 
 class Reader(SeatedPhone):
@@ -153,8 +153,8 @@ def test_hostile_texts_hide_no_other_nodes_rules(phone, monkeypatch):
 
 
 COSTLY = {
-    "long": COMPANY + "#" * policy_cost.MAX_TEXT_CHARS,
-    "many values": listing(*scripts(policy_cost.MAX_VALUES)),
+    "long": COMPANY + "#" * person_policies.MAX_TEXT_CHARS,
+    "many values": listing(*scripts(person_policies.MAX_VALUES)),
     "deep derivation": listing(descriptor("/0" * 200 + "/*", last=99)),
     "a negative range as an offset": listing(*[descriptor()] * 7, descriptor(first=10**6, last=0)),
     "a list in many rules": listing(*scripts(1_000), tiers=200),
@@ -167,7 +167,7 @@ COSTLY = {
 
 @pytest.mark.parametrize("case", COSTLY)
 def test_a_costly_policy_or_base_is_not_evaluated(case, monkeypatch):
-    monkeypatch.setattr(policy_cost, "explain_policy", lambda _: pytest.fail("it was evaluated"))
+    monkeypatch.setattr(person_policies, "explain_policy", lambda _: pytest.fail("it was evaluated"))
     assert explained(COSTLY[case]).is_too_large and explained(COMPANY, COSTLY[case]).is_too_large
 
 
@@ -177,7 +177,7 @@ def test_a_long_rule_is_not_repeated_beside_many_payees():
 
 
 def test_an_unexpected_error_in_the_parser_does_not_end_the_worker(monkeypatch):
-    monkeypatch.setattr(policy_cost, "explain_policy", lambda _: 1 // 0)
+    monkeypatch.setattr(person_policies, "explain_policy", lambda _: 1 // 0)
     assert explained(COMPANY).digest is None
 
 
