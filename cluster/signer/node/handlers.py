@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from cluster.protocol.board.board import Board
@@ -64,7 +65,8 @@ from cluster.signer.node.recovery.device_notes import NoteKeeper
 from cluster.signer.node.recovery.holds import HoldKeeper
 from cluster.signer.node.recovery.kept_settings import SettingsKeeper
 from cluster.signer.node.recovery.rebuilding import HoldingHandler
-from cluster.signer.node.signing.rejections import RejectionHandler
+from cluster.signer.node.requests.tickets import Tickets
+from cluster.signer.node.signing.rejections import RejectionHandler, is_overruled
 from cluster.signer.node.signing.signing import SigningHandler
 from cluster.signer.node.vault import Vault
 from cluster.signer.node.wallets.drills import DrillHandler
@@ -101,6 +103,7 @@ class Handlers:
     """If this node is an oracle that attests blocks: its key, and what answers a fellow member's query."""
 
     _told_missing = ""
+    _hello_at_ms: int | None = None
 
     def __init__(
         self,
@@ -130,10 +133,12 @@ class Handlers:
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=_NEVER_EXPIRE)
         self.vault, self.judge = vault, judge
+        self.parts: Parts[Any] = Parts(self, features, guard)
         self.board = Board(self.me, lambda: roster, judge)
         self.board_sync = BoardSync(self.board, boot_id, lambda coordinator: coordinator in self.routers)
         self.catch_up = CatchUp(boot_id, self._serving_coordinators)
-        self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge)
+        may_ripen = self.catch_up.may_ripen
+        self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge, self._fitness, self._tip_height)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self.log = self.keygen.wallets, records
         self.heads = HeadHandler(
@@ -146,23 +151,37 @@ class Handlers:
             anchored,
             records,
             lambda: self.members.roster_store.history,
+            lacks_code=self.parts.lacks,
         )
+        self.clocks = ClockHandler(roster, self.me, boot_id, judge, wallets)
+        tickets = Tickets(wallets, judge, records, may_ripen, partial(is_overruled, roster, self.board))
         self.signing = SigningHandler(
-            roster, self.board, vault, judge, wallets, self.heads, self.beats, records
+            roster,
+            self.board,
+            vault,
+            judge,
+            wallets,
+            self.heads,
+            self.beats,
+            tickets,
+            expects_date=self.clocks.expects_date,
+            load_proofs=partial(self.parts.load_now, PROOFS_FEATURE),
         )
-        self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
-        self._trials = DryRunHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
-        self._swaps = SwapHandler(roster, judge, self.signing.tickets)
-        self._rescues = RescueGate(judge, self.keygen.wallets, self.signing.tickets)
-        self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
-        self.signing.verdicts.expects_date = self.clocks.expects_date
+        self.chain = ChainHandler(judge, wallets, tickets, roster.network, lacks_code=self.parts.lacks)
+        self._trials = DryRunHandler(roster, self.me, judge, wallets, tickets, self.heads)
+        self._swaps = SwapHandler(roster, judge, tickets)
+        self._rescues = RescueGate(judge, wallets, tickets)
         self.policies = PolicyHandler(roster, self.board, judge, wallets, self.clocks.ages, self.catch_up)
-        self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
+        self.freezes = FreezeHandler(roster, self.me, judge, wallets, is_caught_up=may_ripen)
         self._passer = FreezePasser(roster, self.freezes)
-        self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
+        self._holding = HoldingHandler(roster, self.keygen.plans, wallets, tickets)
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
-        self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
-        self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
+        self.members = MemberHandler(
+            roster, identity, judge, self.beats, wallets, self._wallet_proofs, self._check_change, may_ripen
+        )
+        self.dealing = DealingHandler(
+            roster, identity, vault, judge, self.members, self.keygen, self.heads, self.freezes.stops_dealing
+        )
         self.settings = SettingsKeeper(vault)
         self._lies = LieWatch(self.members.roster_store)
         self.courier = Courier()
@@ -170,36 +189,35 @@ class Handlers:
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
         self.routers: list[bytes] = []
         """The coordinators that have greeted this node and carry messages for oracles and channels."""
-        self.parts: Parts[Any] = Parts(self, features, guard)
+        judge_all = self.signing.verdicts.judge_all
         self.holds = self.parts.add(
-            HoldKeeper(self.board, judge, self.members, self.signing.verdicts.judge_all)
+            HoldKeeper(self.board, judge, self.members, judge_all, self._amended_before)
         )
-        self.moves = self.parts.add(MoveMarks(self.board, self.keygen, self.signing.verdicts.judge_all))
-        self.notes = self.parts.add(NoteKeeper(roster, identity, judge.profiles, self.settings, self.board))
+        self.moves = self.parts.add(MoveMarks(self.board, self.keygen, judge_all))
+        self.notes = self.parts.add(
+            NoteKeeper(roster, identity, judge.profiles, self.settings, self.board, self._amended)
+        )
         self.rejections = self.parts.add(RejectionHandler(roster, self.board, self.signing))
         self.complaints = Complaints(roster)
         self.head = Head()
-        self._hello_at_ms: int | None = None
         self._last: Now | None = None
         self._rest = HandlerScheduler()
-        self._connect()
         self._route()
         self._replay()
 
-    def _connect(self) -> None:
-        """Give handlers what they need of those that are built after them."""
-        self.parts.add(self.board_sync)
-        sign_receipts(self.board)
-        self.members.check = self._check_change
-        self.notes.amended = lambda: self.holds.policies.amended
-        self.holds.policies.noted = self.notes.amended_before
-        self.members.may_ripen = self.signing.tickets.may_ripen = self.catch_up.may_ripen
-        self.freezes.is_caught_up = self.catch_up.may_ripen
-        self.dealing.is_frozen = self.freezes.stops_dealing
-        self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
-        self.signing.intake.load_proofs = lambda: self.parts.load_now(PROOFS_FEATURE)
-        self.keygen.tip_height = lambda: self.chain.tip[0] or None
-        self.keygen.fitness = lambda: Fitness(
+    # What handlers need of those that are built after them.
+
+    def _tip_height(self) -> int | None:
+        return self.chain.tip[0] or None
+
+    def _amended(self) -> tuple[bytes, ...]:
+        return self.holds.policies.amended
+
+    def _amended_before(self) -> tuple[bytes, ...]:
+        return self.notes.amended_before()
+
+    def _fitness(self) -> Fitness:
+        return Fitness(
             self.members.counts_delays,
             not self.heads.anchor_fault,
             self.chain.has_backend,
@@ -261,6 +279,8 @@ class Handlers:
 
     def _route(self) -> None:
         """Give each kind of message that the core reads its handler."""
+        self.parts.add(self.board_sync)
+        sign_receipts(self.board)
         route = self.parts.route
         route([Kind.HELLO], self._greeted)
         route([Kind.PROPOSE], self._propose)

@@ -105,6 +105,7 @@ class HeadHandler:
         anchored: Anchored,
         chain: RecordLog,
         history: Callable[[], History],
+        lacks_code: Callable[[bytes], bool],
     ) -> None:
         self._roster = roster
         self._me = me
@@ -113,7 +114,7 @@ class HeadHandler:
         self._wallets = wallets
         self._beats = beats
         self._anchored = anchored
-        self.lacks_code: Callable[[bytes], bool] = lambda wallet_id: False
+        self._lacks_code = lacks_code
         """Returns True for a wallet that needs a feature which the node could not load."""
         self._log = chain
         self._history = history
@@ -193,7 +194,7 @@ class HeadHandler:
         """Return a "wait" or "refuse" judgement while this node must not sign for a wallet, and otherwise None."""
         if self.quarantine is not None:
             return Judgement.refusal((ROLLBACK,), NO_ID)
-        if self.lacks_code(wallet_id):
+        if self._lacks_code(wallet_id):
             return Judgement(Decision.WAIT, (RESTART_NEEDED,), NO_ID)
         if self._rebuilt or not self._proven([self._wallets[wallet_id]]):
             return Judgement(Decision.WAIT, (UNPROVEN,), NO_ID)

@@ -69,7 +69,14 @@ class ChainHandler:
     trusted.
     """
 
-    def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets, network: str) -> None:
+    def __init__(
+        self,
+        judge: Judge,
+        wallets: Mapping[bytes, Wallet],
+        tickets: Tickets,
+        network: str,
+        lacks_code: Callable[[bytes], bool],
+    ) -> None:
         self._judge, self._wallets, self._tickets = judge, wallets, tickets
         self._has_blocks = network != "regtest"  # regtest blocks are mined on demand
         self._unrequested: dict[bytes, int] = {}
@@ -85,7 +92,7 @@ class ChainHandler:
         """Returns True for a spend that pays the fee of a channel's forced close, which no client requests."""
         self.may_be_claim: Callable[[bytes, Spent], bool] = lambda wallet_id, spent: False
         """Returns True for a spend that has the form of such a claim."""
-        self.lacks_code: Callable[[bytes], bool] = lambda wallet_id: False
+        self._lacks_code = lacks_code
         """Returns True for a wallet whose spends only a missing feature could explain. They wait for a restart."""
         self._unexplained: dict[bytes, tuple[int, bytes, Spent, int]] = {}
         """By txid, the monotonic time at which such a spend is judged again, its wallet, itself and the tip."""
@@ -194,7 +201,7 @@ class ChainHandler:
                     self._note_if_refused(wallet_id, spent, turn)
                 if is_known or spent.txid in self._unexplained or self.is_claim(wallet_id, spent, turn):
                     continue
-                if self.lacks_code(wallet_id) or self.may_be_claim(wallet_id, spent):
+                if self._lacks_code(wallet_id) or self.may_be_claim(wallet_id, spent):
                     due_ms = turn.now.monotonic_ms + CATCH_UP_MS
                     self._unexplained[spent.txid] = due_ms, wallet_id, spent, news.height
                 else:
@@ -202,7 +209,7 @@ class ChainHandler:
 
     def _count_unexplained(self, turn: Turn) -> None:
         for due_ms, wallet_id, spent, height in list(self._unexplained.values()):
-            if due_ms <= turn.now.monotonic_ms and not self.lacks_code(wallet_id):
+            if due_ms <= turn.now.monotonic_ms and not self._lacks_code(wallet_id):
                 del self._unexplained[spent.txid]
                 if not self.is_claim(wallet_id, spent, turn):
                     self._count(wallet_id, spent, height, turn)

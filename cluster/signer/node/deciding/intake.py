@@ -42,6 +42,7 @@ class Intake:
         tickets: Tickets,
         verdicts: Verdicts,
         stops: RequestStops,
+        load_proofs: Callable[[], bool],
     ) -> None:
         self._roster = roster
         self._me = me
@@ -50,7 +51,7 @@ class Intake:
         self._tickets = tickets
         self._verdicts = verdicts
         self._stops = stops
-        self.load_proofs: Callable[[], bool] = lambda: False
+        self._load_proofs = load_proofs
         """Loads the code for proofs, and returns False if that fails."""
 
     def propose(
@@ -100,7 +101,7 @@ class Intake:
 
     def _parse(self, wallet: Wallet, request: Message) -> Subject:
         """Parse a request. Raise BadRequest if it is invalid, or is not one for this node or from this sender."""
-        if carries_proof(request) and not self.load_proofs():
+        if carries_proof(request) and not self._load_proofs():
             raise BadRequest(PROOFS_UNSUPPORTED, "this node lacks the code for proofs")
         subject = parse_request(wallet, request)
         if wallet.charter.participant(self._me) not in subject.route.nodes:

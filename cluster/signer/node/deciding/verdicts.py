@@ -93,6 +93,7 @@ class Verdicts:
         tickets: Tickets,
         heads: HeadHandler,
         payees: KnownPayees,
+        expects_date: Callable[[Now], bool],
     ) -> None:
         self._roster = roster
         self._me = board.me
@@ -105,7 +106,7 @@ class Verdicts:
         self._payees = payees
         self._queue = VerdictQueue()
         self._unchecked_period = range(0)
-        self.expects_date: Callable[[Now], bool] = lambda now: False
+        self._expects_date = expects_date
         self._expected_date = False
         self._spent_from: set[bytes] = set()
         self.counts = {decision.name.lower(): 0 for decision in Decision}
@@ -195,7 +196,7 @@ class Verdicts:
         judgement = ticket.judgement
         if not ticket.live or judgement.decision is Decision.REFUSE or awaits_chain(judgement.codes):
             return ticket.verdict(turn)
-        is_dated = self.expects_date(turn.now)
+        is_dated = self._expects_date(turn.now)
         later = self.foreseen(ticket, turn.now, is_dated=is_dated) if is_dated or judgement.used_up else None
         report = self.report(judgement.report, (later or judgement).used_up)
         if later and (remaining := _remaining(judgement, later)) != _remaining(judgement, judgement):
@@ -228,7 +229,7 @@ class Verdicts:
 
     def follow_clock(self, turn: Turn) -> None:
         """Send the verdicts that ask the owner again, if `expects_date` has changed."""
-        expects_date = self.expects_date(turn.now)
+        expects_date = self._expects_date(turn.now)
         if expects_date == self._expected_date:
             return
         self._expected_date = expects_date

@@ -60,7 +60,14 @@ class Issued:
 class FreezeHandler:
     """Freezes and thaws wallets at this node, and exchanges freeze requests with the other nodes."""
 
-    def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
+    def __init__(
+        self,
+        roster: Roster,
+        me: bytes,
+        judge: Judge,
+        wallets: Mapping[bytes, Wallet],
+        is_caught_up: Callable[[], bool],
+    ) -> None:
         self._roster = roster
         self._me = me
         self._judge = judge
@@ -68,7 +75,7 @@ class FreezeHandler:
         self.issued: dict[bytes, Issued] = {}
         self.received = ReceivedFreezes(roster, me, judge, wallets)
         self._outlasted: set[bytes] = set()
-        self.is_caught_up: Callable[[], bool] = lambda: False
+        self._is_caught_up = is_caught_up
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Note, from a log record, that this node asked the other nodes to freeze a wallet, or was asked to."""
@@ -238,9 +245,8 @@ class FreezeHandler:
         """Note where a removed node may deal again, and resend each own freeze that a peer has not acknowledged."""
         is_removed = any(entry.identity == self._me for entry in self._roster.former)
         # A node that was off may not have heard of a later freeze yet.
-        frozen = (
-            {wallet_id for wallet_id, _ in self.received.latest} if is_removed and self.is_caught_up() else ()
-        )
+        is_informed = is_removed and self._is_caught_up()
+        frozen = {wallet_id for wallet_id, _ in self.received.latest} if is_informed else ()
         self._outlasted = {wallet_id for wallet_id in frozen if self.received.has_outlasted(wallet_id, turn)}
         for issued in self.issued.values():
             if not self._needs_resend(issued, turn):

@@ -92,6 +92,7 @@ class DealingHandler:
         members: MemberHandler,
         keygen: KeygenHandler,
         heads: HeadHandler,
+        is_frozen: Callable[[bytes], bool],
     ) -> None:
         self._roster = roster
         self._identity = identity
@@ -107,8 +108,7 @@ class DealingHandler:
         self._has_copy: dict[bytes, tuple[int, bool]] = {}
         self._for_channels: dict[bytes, bool] = {}
         self._unusable: set[bytes] = set()
-        self.is_frozen: Callable[[bytes], bool] = lambda wallet_id: True
-        """The node's `FreezeHandler.stops_dealing`."""
+        self._is_frozen = is_frozen
         self.channels: ChannelDealing | None = None
         """The further rules of channel wallets, once this node is a member of one."""
 
@@ -185,7 +185,7 @@ class DealingHandler:
             return Hold.NO_WALLET
         # Reporting a theft freezes the wallet, and must not keep the thief's share in use.
         is_theft = target.gone(Exit.STOLEN) - attempt.parent.target.gone(Exit.STOLEN)
-        if self.is_frozen(wallet.wallet_id) and not is_theft:
+        if self._is_frozen(wallet.wallet_id) and not is_theft:
             return Hold.FROZEN
         return self._last_hold()
 

@@ -98,6 +98,8 @@ class MemberHandler:
         beats: BeatHandler,
         wallets: Mapping[bytes, Wallet],
         proofs: Callable[[], Iterable[WalletProof]],
+        check: Callable[[Edits], None],
+        may_ripen: Callable[[int], bool],
     ) -> None:
         self.roster_store = RosterStore(roster.first, identity.public)
         self.sync = MemberSync(self.roster_store, with_statements=lambda coordinator: True)
@@ -105,10 +107,9 @@ class MemberHandler:
         """False on a phone or an air-gapped signer."""
         self.is_offline = False
         """True on an air-gapped signer, whose votes leave in a file."""
-        self.check: Callable[[Edits], None] = lambda edits: None
+        self.check = check
         """Raises ValueError for edits that this node's owner must not approve."""
-        self.may_ripen: Callable[[int], bool] = lambda wait_ms: False
-        """The node's `CatchUp.may_ripen`."""
+        self._may_ripen = may_ripen
         self._last_heard = LastHeard(judge, beats.peers)
         self._identity = identity
         self._judge = judge
@@ -192,7 +193,7 @@ class MemberHandler:
         is_behind = (
             delay.ms <= age_ms
             and not is_signed
-            and not self.may_ripen(delay.ms)
+            and not self._may_ripen(delay.ms)
             and not replaces_coordinator(change.body.edits, self.roster_store)
         )
         return Standing(age_ms, delay, answer, is_signed, self._void(change), is_behind)

@@ -34,6 +34,7 @@ class NoteKeeper(Notes):
         profiles: Profiles,
         settings: SettingsKeeper,
         board: Board,
+        amended: Callable[[], tuple[bytes, ...]],
     ) -> None:
         super().__init__(roster)
         self._board = board
@@ -45,7 +46,7 @@ class NoteKeeper(Notes):
         self._is_from_backup = False
         self.device: Device | None = None
         """What this node runs on. It signs no note until its process has said so."""
-        self.amended: Callable[[], tuple[bytes, ...]] = tuple
+        self._amended = amended
         """Returns the ids of the holds whose policies this node has in an amended form."""
 
     @property
@@ -78,7 +79,7 @@ class NoteKeeper(Notes):
     def _renew(self, device: Device, turn: Turn) -> None:
         digests = self._digests()
         own = self.own
-        if (inputs := (device, digests, self._settings.sealed, self.amended(), own)) == self._checked:
+        if (inputs := (device, digests, self._settings.sealed, self._amended(), own)) == self._checked:
             return
         self._checked = inputs
         # A restored node without a policy must not displace the note from which it can get one.
@@ -110,7 +111,7 @@ class NoteKeeper(Notes):
             own_policies=tuple(sorted(pair for pair in digests.items() if pair[0] != NO_WALLET)),
             settings=self._settings.sealed,
             release=RELEASE if device is Device.AIR_GAPPED else UNNUMBERED,
-            amended=self.amended(),
+            amended=self._amended(),
         )
         for smaller in _ever_smaller(note):
             with suppress(ValueError):

@@ -44,7 +44,12 @@ class HoldKeeper(Part):
     """Keeps this node's holds on the board in step with its freezes, suspensions, grants and policies."""
 
     def __init__(
-        self, board: Board, judge: Judge, members: MemberHandler, judge_again: Callable[[Turn], object]
+        self,
+        board: Board,
+        judge: Judge,
+        members: MemberHandler,
+        judge_again: Callable[[Turn], object],
+        noted: Callable[[], Sequence[bytes]],
     ) -> None:
         self._board = board
         self._judge = judge
@@ -52,7 +57,7 @@ class HoldKeeper(Part):
         self._judge_again = judge_again
         self._is_due = True
         self._is_signing = False
-        self.policies = PolicyHolds(board, judge)
+        self.policies = PolicyHolds(board, judge, noted)
         self.trouble = ""
         """Why a hold could not be signed, or ""."""
         board.watch([StatementKind.HOLD, StatementKind.RELEASE], self._receive)
@@ -196,7 +201,7 @@ class PolicyHolds:
     The default policy's wallet id is `NO_WALLET`.
     """
 
-    def __init__(self, board: Board, judge: Judge) -> None:
+    def __init__(self, board: Board, judge: Judge, noted: Callable[[], Sequence[bytes]]) -> None:
         self._board = board
         self._judge = judge
         self._set_at: dict[bytes, int] = {}
@@ -206,7 +211,7 @@ class PolicyHolds:
         """The digest of a looser policy that the owner has proposed since this node learned that it lacks one."""
         self.amended: tuple[bytes, ...] = ()
         """The holds whose policies this node has, in an amended form. Its note lists them for a recovery."""
-        self.noted: Callable[[], Sequence[bytes]] = lambda: ()
+        self._noted = noted
         """Returns `amended` from this node's last note, if that is about its present policies."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -249,7 +254,7 @@ class PolicyHolds:
         for wallet_id, set_at in self._set_at.items():
             holds = self._standing(wallet_id)
             if not self._is_missed(wallet_id) and all(hold.number <= set_at for hold in holds):
-                after = [hold.id for hold in holds][-_MAX_REPLACED:] if holds else self.noted()
+                after = [hold.id for hold in holds][-_MAX_REPLACED:] if holds else self._noted()
                 yield Wanted(wallet_id, self.present(wallet_id), wallet_id, after)
 
     def note_amended(self) -> None:

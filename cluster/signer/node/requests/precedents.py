@@ -49,12 +49,14 @@ _Paying = SignedRecord | ApprovalRecord | PaymentBooked
 class Precedents:
     """Finds the earlier refusals and payments that concern a request. Archived payments are read from the log."""
 
-    def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], log: RecordLog) -> None:
+    def __init__(
+        self, judge: Judge, wallets: Mapping[bytes, Wallet], log: RecordLog, rejections: Rejections
+    ) -> None:
         self._judge, self._wallets, self._log = judge, wallets, log
         self.refused = RefusedPayees()
         self.removed: Callable[[Subject], PayeeRemoved | None] = lambda subject: None
         """Finds a removed payee of a request. The handler of proposals sets it when it loads."""
-        self.rejections = Rejections()
+        self.rejections = rejections
         self.kept: KeptRejections | None = None
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}
         self._ended: set[tuple[bytes, int]] = set()

@@ -56,13 +56,16 @@ class Rejection:
         return min(self.body.said_at_ms, self.record.at_ms)
 
 
+IsOverruled = Callable[[bytes, Wallet], bool]
+"""Returns True for an approver whom enough of a wallet's other nodes have suspended."""
+
+
 class Rejections:
     """Finds the rejections of a spend or of its payees."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_overruled: IsOverruled) -> None:
         self.by_id: dict[bytes, Rejection] = {}
-        self.is_overruled: Callable[[bytes, Wallet], bool] = lambda person, wallet: False
-        """Returns True for an approver whom enough of a wallet's other nodes have suspended."""
+        self._is_overruled = is_overruled
         self._by_spend: dict[bytes, list[Rejection]] = {}
         self._by_payee: dict[bytes, list[Rejection]] = {}
         self._chosen: set[bytes] = set()
@@ -98,7 +101,7 @@ class Rejections:
             if rejection.is_standing:
                 covered[rejection] = {subject.spend_id}
         people = {rejection.person for rejection in covered}
-        heeded = {person for person in people if not self.is_overruled(person, subject.wallet)}
+        heeded = {person for person in people if not self._is_overruled(person, subject.wallet)}
         for rejection, payees in covered.items():
             if rejection.is_running and rejection.person in heeded:
                 said_at_ms = rejection.body.said_at_ms

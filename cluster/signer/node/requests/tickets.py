@@ -69,6 +69,7 @@ from cluster.signer.node.requests.paid_payees import PaidPayees
 from cluster.signer.node.requests.peer_refusals import PeerRefusals
 from cluster.signer.node.requests.people_replies import PeopleReplies
 from cluster.signer.node.requests.precedents import Precedents
+from cluster.signer.node.requests.rejections import IsOverruled, Rejections
 from cluster.signer.node.requests.signed_tags import SignedTags
 from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.signer.node.requests.waits import Waits
@@ -112,14 +113,21 @@ class StoredOwnerReply:
 class Tickets(RequestStore[Ticket, TicketTrace]):
     """The requests of one node, with the replies to them."""
 
-    def __init__(self, wallets: Mapping[bytes, Wallet], judge: Judge, chain: RecordLog) -> None:
+    def __init__(
+        self,
+        wallets: Mapping[bytes, Wallet],
+        judge: Judge,
+        chain: RecordLog,
+        may_ripen: Callable[[], bool],
+        is_overruled: IsOverruled,
+    ) -> None:
         super().__init__(trace_of, chain)
         self._wallets = wallets
         self._judge = judge
         self._just_parsed: Subject | None = None
         self.people = PeopleReplies()
         self.refusals = PeerRefusals()
-        self.precedents = Precedents(judge, wallets, chain)
+        self.precedents = Precedents(judge, wallets, chain, Rejections(is_overruled))
         self.commitments = Commitments()
         self.signed_tags = SignedTags(judge, chain)
         self.paid_payees = PaidPayees(chain)
@@ -128,10 +136,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
-        self.may_ripen: Callable[[], bool] = lambda: False
-        """The node's `CatchUp.may_ripen`."""
-        self.is_behind: Callable[[], bool] = lambda: not self.may_ripen()
+        self._may_ripen = may_ripen
+        self._is_overruled = is_overruled
         self._notified: dict[tuple[bytes, str], None] = {}
+
+    def is_behind(self) -> bool:
+        """Return True while this node may have missed a stop."""
+        return not self._may_ripen()
 
     def live(self) -> list[Ticket]:
         """Return the requests that can still be signed, oldest first."""
@@ -178,7 +189,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
 
     def _another(self) -> Tickets:
-        return Tickets(self._wallets, self._judge, self.chain)
+        return Tickets(self._wallets, self._judge, self.chain, self._may_ripen, self._is_overruled)
 
     def of(self, message: Message) -> Ticket:
         """Return the request that a message refers to. Raises BadMessage if it is unknown or for another wallet."""
@@ -234,7 +245,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         if owner is not None and begun:  # the owner can no longer answer
             owner = structs.replace(owner, is_contested=False)
         is_waiting = ticket.judged is not None and ticket.state is State.OPEN
-        may_ripen = begun or ticket.judgement.has_ripened or self.may_ripen()
+        may_ripen = begun or ticket.judgement.has_ripened or self._may_ripen()
         open_until_ms = ticket.expires_at_ms if is_waiting else 0
         return Replies(owner, people, wait, peers, refusals, open_until_ms, may_ripen, self.is_behind())
 

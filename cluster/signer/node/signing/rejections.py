@@ -26,6 +26,12 @@ _FEWEST_TO_OVERRULE = 2
 """A suspension is one node's own word, so a stolen node could claim one."""
 
 
+def is_overruled(roster: Roster, board: Board, person: bytes, wallet: Wallet) -> bool:
+    """Return True if the nodes that have suspended an approver could sign alone. A newcomer then follows them."""
+    others = filter(roster.node, suspenders(board, person) - {board.me})
+    return len(wallet.charter.participants(others)) >= max(wallet.charter.t, _FEWEST_TO_OVERRULE)
+
+
 class RejectionHandler(Part):
     """Stores the effect of each statement whose author is an approver of its wallet, or becomes one while it runs."""
 
@@ -35,7 +41,6 @@ class RejectionHandler(Part):
         self._signing = signing
         self._tickets = signing.tickets
         self._rejections = signing.tickets.precedents.rejections
-        self._rejections.is_overruled = self._is_overruled
         self._due_ms = 0
         self._ends_by_date = False
         self._has_read_board = False
@@ -84,11 +89,6 @@ class RejectionHandler(Part):
                 self._signing.verdicts.again(ticket, turn, "person-said", at_once=is_same)
 
     # Other nodes' suspensions.
-
-    def _is_overruled(self, person: bytes, wallet: Wallet) -> bool:
-        """Return True if the nodes that have suspended an approver could sign alone. A newcomer then follows them."""
-        others = filter(self._roster.node, suspenders(self._board, person) - {self._board.me})
-        return len(wallet.charter.participants(others)) >= max(wallet.charter.t, _FEWEST_TO_OVERRULE)
 
     def _follow_suspensions(self, statements: Sequence[Kept], turn: Turn) -> None:
         if self._rejections.by_id and any(self._roster.node(kept.author) for kept in statements):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.votes import Votes
-from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.activity import Activity, ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, Message
@@ -25,7 +25,6 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
 )
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.records.past import RecordLog
 from cluster.protocol.requests.precedents import coins_in
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
@@ -63,19 +62,23 @@ class SigningHandler:
         wallets: Mapping[bytes, Wallet],
         heads: HeadHandler,
         beats: BeatHandler,
-        chain: RecordLog,
+        tickets: Tickets,
+        expects_date: Callable[[Now], bool],
+        load_proofs: Callable[[], bool],
     ) -> None:
         me = board.me
         self._roster = roster
         self._judge = judge
         self._heads = heads
-        self.tickets = Tickets(wallets, judge, chain)
+        self.tickets = tickets
         self.payees = KnownPayees(roster, board, judge, wallets, self.tickets.paid_payees)
-        self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads, self.payees)
+        self.verdicts = Verdicts(roster, board, vault, judge, self.tickets, heads, self.payees, expects_date)
         self._peer_votes = PeerVotes(roster, me, judge, self.tickets, self.verdicts, heads)
         self._stops = RequestStops(board, judge, wallets, self.tickets, self.verdicts, self._peer_votes)
         obey_tag_stops(board, self.tickets, self.verdicts)
-        self.intake = Intake(roster, me, judge, wallets, self.tickets, self.verdicts, self._stops)
+        self.intake = Intake(
+            roster, me, judge, wallets, self.tickets, self.verdicts, self._stops, load_proofs
+        )
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._early_finals: dict[bytes, Message] = {}
         self.people = People(roster, judge, self.tickets, self.verdicts)

@@ -68,7 +68,16 @@ _NO_RULES = ("Do not approve yet: this node cannot load the code for channel wal
 class KeygenHandler:
     """Handles a node's key generation, and owns its wallets."""
 
-    def __init__(self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault, judge: Judge) -> None:
+    def __init__(
+        self,
+        roster: Roster,
+        me: bytes,
+        boot_id: bytes,
+        vault: Vault,
+        judge: Judge,
+        fitness: Callable[[], Fitness],
+        tip_height: Callable[[], int | None],
+    ) -> None:
         self._roster = roster
         self._suspensions, self._profiles = judge.suspensions, judge.profiles
         self._me = me
@@ -77,13 +86,11 @@ class KeygenHandler:
         self._plans = WalletProposals(roster, me, vault)
         self.plans = self._plans.all
         self.wallets = self._plans.wallets
-        self.fitness: Callable[[], Fitness] = lambda: Fitness(
-            stays_on=True, has_anchor=True, has_backend=True
-        )
+        self.fitness = fitness
         """Returns what this node has of the things that a member of a channel wallet needs."""
         self.load_channel_rules: Callable[[], ChannelKeygen | None] = lambda: None
         """Returns the same rules at each call once they have been loaded, and None if they cannot be."""
-        self.tip_height: Callable[[], int | None] = lambda: None
+        self._tip_height = tip_height
         """Returns the height from this node's chain backend, if it has one that it trusts."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -160,7 +167,7 @@ class KeygenHandler:
                 raise BadMessage("keygen-lock", fault)
 
     def _position(self, wall_ms: int) -> ChainPosition:
-        return ChainPosition.estimated(Network(self._roster.network), wall_ms // 1000, self.tip_height())
+        return ChainPosition.estimated(Network(self._roster.network), wall_ms // 1000, self._tip_height())
 
     def _check_channels(self, charter: Charter, terms: ChannelTerms | None = None) -> None:
         if (spec := channel_spec(charter)) is not None:
