@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-
-from cluster.protocol.machine.pacing import RateLimit
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import Item, Offer, catalogue, lacking
 from cluster.protocol.members.roster_store import RosterStore
@@ -23,7 +21,7 @@ class Dismissed:
 
     def __init__(self, roster_store: RosterStore) -> None:
         self._roster_store = roster_store
-        self._answers = defaultdict[bytes, RateLimit](lambda: RateLimit(_ANSWERS_AT_ONCE, _ANSWER_EVERY_MS))
+        self._answers = rate_limits(_ANSWERS_AT_ONCE, _ANSWER_EVERY_MS)
         roster = roster_store.roster
         in_use = {entry.transport for entry in roster.reachable}
         epochs = roster_store.history.epochs.values()

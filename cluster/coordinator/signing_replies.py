@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
-from cluster.protocol.machine.pacing import RateLimit
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.kinds import (
@@ -32,14 +32,13 @@ class SigningReplies:
 
     def __init__(self, presence: Presence) -> None:
         self._presence = presence
-        self._rates: dict[bytes, RateLimit] = {}
+        self._rates = rate_limits(REPORTS_AT_ONCE, REPORT_EVERY_MS)
 
     def report(self, job: Job, turn: Turn) -> None:
         """Send the client the news of its request, or leave it `untold` while a backlog has much other news."""
-        rate = self._rates.setdefault(job.client, RateLimit(REPORTS_AT_ONCE, REPORT_EVERY_MS))
         is_awaited = job.state != State.OPEN or job.is_urgent or job.is_new(turn.now)
         job.untold = True
-        if is_awaited or rate.take(turn.now.monotonic_ms):
+        if is_awaited or self._rates[job.client].take(turn.now.monotonic_ms):
             self.send_to_client(job, job.client, turn)
 
     def send_to_client(self, job: Job, client: bytes, turn: Turn) -> None:

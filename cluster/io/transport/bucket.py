@@ -48,6 +48,12 @@ class Bucket:
         """Remove tokens. The caller must have checked with `refill` that they are available."""
         self._tokens -= tokens
 
+    def take(self, tokens: float, now: float, spare: float = 0.0) -> bool:
+        """Remove tokens and return True, or return False if that would leave fewer than `spare`."""
+        if fits := self.refill(now) >= tokens + spare:
+            self.spend(tokens)
+        return fits
+
 
 class PeerBuckets:
     """One peer's rate limiter. It also counts rejected messages, to detect a peer that is flooding."""
@@ -66,8 +72,7 @@ class PeerBuckets:
         Otherwise return False, and set `floods` if the peer has sent too many over-limit messages.
         """
         if self._messages.refill(now) < 1 or self._bytes.refill(now) < size:
-            self.floods = self._excess.refill(now) < 1
-            self._excess.spend(0 if self.floods else 1)
+            self.floods = not self._excess.take(1, now)
             return False
         self._messages.spend(1)
         self._bytes.spend(size)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import Protocol
@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from cluster.protocol.board.statements import Kept, check_signed, may_write, parse, statement_id
 from cluster.protocol.board.table import CLIENTS, REPORTED, RULES, Sort
-from cluster.protocol.machine.pacing import RateLimit
+from cluster.protocol.machine.pacing import RateLimit, rate_limits
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.board import NEVER, NoBody, SignedStatement, Statement, StatementKind
@@ -67,9 +67,7 @@ class Board:
         self._used = Counter[tuple[StatementKind, bytes]]()
         """How much of its `Rule.space` each kind and author takes."""
         self._watchers: list[tuple[frozenset[StatementKind], Watcher]] = []
-        self._replacing = defaultdict[Hashable, RateLimit](
-            lambda: RateLimit(_REPLACED_AT_ONCE, _REPLACED_EVERY_MS)
-        )
+        self._replacing = rate_limits(_REPLACED_AT_ONCE, _REPLACED_EVERY_MS)
         self._pruning = RateLimit(1, _PRUNE_EVERY_MS)
 
     @classmethod

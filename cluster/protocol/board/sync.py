@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -10,7 +9,7 @@ from cluster.protocol.board.board import Board
 from cluster.protocol.board.link import Link
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.table import RULES
-from cluster.protocol.machine.pacing import RateLimit
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.parts import Pace, Part
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
@@ -62,8 +61,8 @@ class BoardSync(Part):
         self._roster = board.roster()
         self._generation = 0
         self._runs: dict[bytes, dict[bytes, _Run]] = {}
-        self._listings = defaultdict[bytes, RateLimit](lambda: RateLimit(24, 250))
-        self._rounds = defaultdict[bytes, RateLimit](lambda: RateLimit(512, 10))
+        self._listings = rate_limits(24, 250)
+        self._rounds = rate_limits(512, 10)
         self._due_ms: int | None = None
         self._last: Now | None = None
         board.watch(RULES, self._stored)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Hashable
+
 FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 2_000, 60_000
 
 ATTENDED_PAUSE_MS = 8_000
@@ -51,7 +54,7 @@ class Backoff:
 
 
 class RateLimit:
-    """Allows `burst` messages at once and then one in `every_ms`. It is for messages that get no answer."""
+    """Allows `burst` units, such as messages that get no answer, at once and then one in `every_ms`."""
 
     __slots__ = ("_every_ms", "_saved_ms", "due_ms")
 
@@ -60,9 +63,21 @@ class RateLimit:
         self._saved_ms = (burst - 1) * every_ms
         self.due_ms = -self._saved_ms
 
-    def take(self, now_ms: int) -> bool:
-        """Count a message and return True, or return False if it must wait until `due_ms`."""
-        if now_ms < self.due_ms:
-            return False
-        self.due_ms = max(self.due_ms, now_ms - self._saved_ms) + self._every_ms
-        return True
+    def has_left(self, now_ms: int) -> bool:
+        """Return True if at least one unit is left."""
+        return now_ms >= self.due_ms
+
+    def use(self, units: int, now_ms: int) -> None:
+        """Count units, even more than are left. A negative number gives some back."""
+        self.due_ms = max(self.due_ms, now_ms - self._saved_ms) + units * self._every_ms
+
+    def take(self, now_ms: int, units: int = 1) -> bool:
+        """Count units and return True if at least one is left, or return False if they must wait until `due_ms`."""
+        if has_left := self.has_left(now_ms):
+            self.use(units, now_ms)
+        return has_left
+
+
+def rate_limits(burst: int, every_ms: int) -> defaultdict[Hashable, RateLimit]:
+    """Return a `RateLimit` for each key. No key is forgotten before a restart."""
+    return defaultdict(lambda: RateLimit(burst, every_ms))

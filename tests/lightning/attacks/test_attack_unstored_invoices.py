@@ -12,9 +12,9 @@ from worlds.mainnet_channels import MainnetCluster
 from worlds.unstored import FAILED, MSAT, ROUTE, pay, sell, sign
 
 from assent._client.channels.invoices.unstored import UnstoredWish, mac_key, mac_of
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.protocol.payments import AskReceipts, SignInvoices, UnstoredInvoice
 from cluster.features.channels.protocol.unstored import read_metadata
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.signer.node.owner_commands import Freeze
 from curve import Point, SecretScalar
 from frost.locks import make_lock
@@ -46,7 +46,7 @@ def test_unpaid_invoices_store_nothing_and_spare_the_shops_allowance(purse):
             return client.party.store.height, files, kinds
 
     cluster, money = purse.cluster, purse.cluster.hosted().money
-    money.invoices._unpaid, money._unstored._signatures = Allowances(1, 10**9), Allowances(201, 10**9)
+    money.invoices._unpaid, money._unstored._signatures = rate_limits(1, 10**9), rate_limits(201, 10**9)
     sell(cluster)
     serve(purse, 5_000)
     before = stored()

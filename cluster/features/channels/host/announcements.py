@@ -9,9 +9,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.peers import partners_in
+from cluster.protocol.machine.pacing import rate_limits
 from lightning.gossip.verifying import MAX_AHEAD_S, is_signed_by
 from lightning.peer_addresses import Announced, read_addresses
 from lightning.wire.gossip import NodeAnnouncement
@@ -30,8 +30,8 @@ class Announcements:
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._shelf = wallet, wallet.shelves.add("announced", Announced)
-        self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
-        self._checks = Allowances(MAX_CHECKS, CHECK_EVERY_MS)
+        self._stores = rate_limits(MAX_STORED, STORE_EVERY_MS)
+        self._checks = rate_limits(MAX_CHECKS, CHECK_EVERY_MS)
         self._visit = 0
         self._unstored: dict[bytes, Announced] = {}
 
@@ -44,11 +44,10 @@ class Announcements:
         """Keep an announcement that `sender` has passed on, if one of this wallet's peers has signed it."""
         context, known = self._wallet.context, self._known(said.node)
         is_new = known.timestamp < said.timestamp <= context.turn.now.wall_ms // 1_000 + MAX_AHEAD_S
-        if is_new and said.node in self._peers() and self._checks.has_left(sender, context.now_ms):
-            self._checks.use(sender, 1, context.now_ms)
-            if is_signed_by(said.node, said):
-                addresses = read_addresses(said.addresses)
-                self._unstored[said.node] = replace(known, addresses=addresses, timestamp=said.timestamp)
+        may_check = is_new and said.node in self._peers() and self._checks[sender].take(context.now_ms)
+        if may_check and is_signed_by(said.node, said):
+            addresses = read_addresses(said.addresses)
+            self._unstored[said.node] = replace(known, addresses=addresses, timestamp=said.timestamp)
 
     def store(self, visit: int) -> None:
         """Store what has changed. Once for each `visit` of all channels, also see who is connected how, or gone."""
@@ -60,8 +59,8 @@ class Announcements:
             connection, known = self._wallet.peers.connection(peer), self._known(peer)
             if connection is not None and connection.is_direct != known.is_direct:
                 self._unstored[peer] = replace(known, is_direct=connection.is_direct)
-        for peer in [peer for peer in self._unstored if self._stores.has_left(peer, now_ms)]:
-            self._stores.use(peer, 1, now_ms)
+        for peer in [peer for peer in self._unstored if self._stores[peer].has_left(now_ms)]:
+            self._stores[peer].use(1, now_ms)
             self._shelf.put(self._unstored.pop(peer), peer, is_open=True)
         if gone := sorted(self.stored.keys() - peers):
             self._shelf.drop(*gone)

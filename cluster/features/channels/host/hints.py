@@ -7,7 +7,6 @@ from itertools import chain, zip_longest
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import Hosted, WalletParts
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.protocol.abilities import worth_hinting
@@ -15,6 +14,7 @@ from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.channel_facts import Forwarding, Invoiced
 from cluster.features.channels.protocol.payments import NewInvoice, Paths
 from cluster.features.channels.protocol.route_terms import own_alias, own_hop
+from cluster.protocol.machine.pacing import rate_limits
 from lightning.invoices import Hint
 from lightning.log.capacity import SMALL_HTLC_SATS
 from lightning.log.state import Channel
@@ -57,7 +57,7 @@ class Hints:
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
-        self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
+        self._stores = rate_limits(MAX_STORED, STORE_EVERY_MS)
         wallet.peer_at = self._peer_at
         self._unstored: dict[bytes, _Heard] = {}
         self._awaited_ms: dict[tuple[bytes, bool], int] = {}
@@ -199,8 +199,8 @@ class Hints:
 
     def _store(self) -> None:
         now_ms = self._wallet.context.now_ms
-        for channel_id in [key for key in self._unstored if self._stores.has_left(key, now_ms)]:
-            self._stores.use(channel_id, 1, now_ms)
+        for channel_id in [key for key in self._unstored if self._stores[key].has_left(now_ms)]:
+            self._stores[channel_id].use(1, now_ms)
             self._shelf.put(self._unstored.pop(channel_id), channel_id, is_open=True)
 
     def _fits(self, channel: Channel, peer: bytes, scid: int) -> bool:

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news, send_news
@@ -28,6 +27,7 @@ from cluster.features.channels.protocol.payments import (
     PayTrouble,
 )
 from cluster.features.channels.protocol.receivable import Receivable, Shortfall, shortfall
+from cluster.protocol.machine.pacing import rate_limits
 from frost.locks import LOCK_SIZE
 from lightning import invoices
 from lightning.log import capacity, queries
@@ -94,7 +94,7 @@ class Invoices:
         self.receipts = Receipts(wallet.shelves)
         self.takings = Takings(wallet)
         self._settling = wallet.shelves.add("settling", bytes)
-        self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
+        self._unpaid = rate_limits(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
 
     def find(self, payment_hash: bytes) -> Issued | None:
@@ -203,13 +203,12 @@ class Invoices:
 
     def _use_allowance(self, client: bytes) -> None:
         now_ms = self._wallet.context.now_ms
-        if not self._unpaid.has_left(client, now_ms):
+        if not self._unpaid[client].take(now_ms):
             raise Refusal(
                 PayTrouble.BUSY,
                 "this client has made too many invoices that are unpaid",
                 "try again in a second",
             )
-        self._unpaid.use(client, 1, now_ms)
 
     def keep(self, accepted: Iterable[Issued]) -> None:
         """Store the unstored invoices that the next entry accepts, and which ones then await their preimages."""
@@ -252,7 +251,7 @@ class Invoices:
                 self.receipts.add(paid.client, accepted.invoice.payment_hash)
                 self.takings.add(msat)
             elif paid.client:
-                self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
+                self._unpaid[paid.client].use(-1, self._wallet.context.now_ms)
             if paid.client:
                 self._untold.setdefault(paid.client, []).append(paid.news())
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter, deque
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.negotiation import decline
 from cluster.features.channels.host.peers import Talk
@@ -12,6 +11,7 @@ from cluster.features.channels.host.records import Note
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
 from cluster.features.channels.protocol.accepting import MAX_DECLINED, Declined, OfferRule
 from cluster.features.channels.protocol.lost_books import BOOK_LOST
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.step import Notice
 from lightning.values import MAX_CHANNELS, Refusal
 from lightning.wire import messages as wire
@@ -61,7 +61,7 @@ class DeclinedOffers:
     """The latest declined offers since the host started, oldest first."""
 
     def __init__(self, wallet: WalletParts) -> None:
-        self._wallet, self._notices = wallet, Allowances(MAX_DECLINED, NOTICE_EVERY_MS)
+        self._wallet, self._notices = wallet, rate_limits(MAX_DECLINED, NOTICE_EVERY_MS)
         self.latest: deque[Declined] = deque(maxlen=MAX_DECLINED)
 
     def decline(self, talk: Talk, offer: wire.OpenChannel, refusal: Refusal) -> None:
@@ -78,8 +78,7 @@ class DeclinedOffers:
         """Tell only the owner."""
         context, wallet_id, why = self._wallet.context, self._wallet.group.wallet_id, shown(refusal)
         self.latest.append(Declined(context.turn.now.wall_ms // 1_000, peer, offer.sats, why))
-        if self._notices.has_left(wallet_id, context.now_ms):
-            self._notices.use(wallet_id, 1, context.now_ms)
+        if self._notices[wallet_id].take(context.now_ms):
             text = f"declined a channel of {sats(offer.sats)} from {peer.hex()}: {why.reason}"
             name = context.desk.wallet(wallet_id).charter.name
             context.turn.notify(Notice(wallet_id, name, text, OFFER_DECLINED))

@@ -6,7 +6,6 @@ import hmac
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hints import Hints
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.invoices import Issued, check_payable, signed_text
@@ -16,6 +15,7 @@ from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.payments import InvoiceNews, NewInvoice, PayTrouble, UnstoredInvoice
 from cluster.features.channels.protocol.receivable import MAX_SALES, Receivable, Sale, Sales
 from cluster.features.channels.protocol.unstored import ADDRESS_ROUTE, LIFE_S, read_metadata
+from cluster.protocol.machine.pacing import rate_limits
 from curve import SecretScalar
 from lightning import invoices
 from lightning.values import Refusal
@@ -38,7 +38,7 @@ class Unstored:
 
     def __init__(self, wallet: WalletParts, hints: Hints) -> None:
         self._wallet, self._hints = wallet, hints
-        self._signatures, self._gap = Allowances(MAX_SIGNED, SIGN_EVERY_MS), wallet.shelves.add("gap", int)
+        self._signatures, self._gap = rate_limits(MAX_SIGNED, SIGN_EVERY_MS), wallet.shelves.add("gap", int)
         self._demand = Demand()
 
     def sales(self) -> tuple[Sale, ...]:
@@ -50,9 +50,8 @@ class Unstored:
         self._note_demand(asked)
         if not self._wallet.log.is_working:
             raise self._wallet.log.obstacle()
-        if not self._signatures.has_left(client, now_ms := self._wallet.context.now_ms):
+        if not self._signatures[client].take(self._wallet.context.now_ms, len(asked)):
             raise Refusal(PayTrouble.BUSY, "this client asks for too many invoices", "try again in a second")
-        self._signatures.use(client, len(asked), now_ms)
         self._wallet.context.held_metadata.drop_expired(self._now_s)
         paths = cache(partial(self._paths, self._hints.abilities()))
         return [self._sign(each, client, paths) for each in asked]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection
 from functools import partial
 
@@ -20,7 +19,7 @@ from cluster.features.channels.signer.fellows import Fellows
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.secrets import ChannelSecrets
-from cluster.protocol.machine.pacing import RateLimit
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
@@ -78,7 +77,7 @@ class ChannelHandler:
         self.exchanges: dict[bytes, Exchange] = {}
         Exchange.register(self.fellows, self.exchanges)
         self._boots: dict[bytes, bytes] = {}
-        self._restarts = defaultdict[bytes, RateLimit](partial(RateLimit, 2, REPORT_EVERY_MS))
+        self._restarts = rate_limits(2, REPORT_EVERY_MS)
         self._told_frozen: set[bytes] = set()
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}

@@ -169,9 +169,8 @@ class Attester:
         return self._signed_tip[1]
 
     def _blocks(self, view: _View, heights: range, now: Now) -> tuple[Attested, ...] | None:
-        if self._signatures.refill(now.monotonic_ms / 1000) < len(heights) + QUERY_COST:
+        if not self._signatures.take(len(heights) + QUERY_COST, now.monotonic_ms / 1000):
             return None
-        self._signatures.spend(len(heights) + QUERY_COST)
         try:
             with opened_store(self._file) as store:
                 blocks = store.blocks(heights)

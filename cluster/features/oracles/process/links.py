@@ -71,8 +71,7 @@ class OracleLinks:
         """Pass a member's query to the oracles that are connected."""
         now_s, cost = self._clock(), _QUERY_COST + query.count
         bucket = self._askers.setdefault(query.asker, Bucket(_ASKER_PER_SECOND, _ASKER_AT_ONCE, now_s))
-        if bucket.refill(now_s) >= cost:
-            bucket.spend(cost)
+        if bucket.take(cost, now_s):
             for link in self._links:
                 link.ask(query, now_s)
 

@@ -103,7 +103,6 @@ class NodeOracle:
         if not self._node.roster.standing(query.asker).may_act or self._coins.silence(now):
             return None
         bucket = self._askers.setdefault(query.asker, Bucket(_ASKER_PER_SECOND, _ASKER_AT_ONCE, now_s))
-        if bucket.refill(now_s) < QUERY_COST + query.count:
+        if not bucket.take(QUERY_COST + query.count, now_s):
             return None
-        bucket.spend(QUERY_COST + query.count)
         return self._attester.answer(query, now)

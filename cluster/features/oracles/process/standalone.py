@@ -197,10 +197,9 @@ class OracleServer:
         except ValueError:
             self._send(peer, b"")
             return
-        if by_query.refill(now_s) < max(1, len(queries)):
+        if not by_query.take(max(1, len(queries)), now_s):
             self._send(peer, b"")
             return
-        by_query.spend(max(1, len(queries)))
         if rest:
             _remember(self._incomplete, peer, rest)
         for query in queries:
@@ -208,9 +207,8 @@ class OracleServer:
 
     def _reply(self, query: WireQuery, by_block: Bucket, now: Now) -> bytes:
         cost = query.blocks and query.blocks + QUERY_COST
-        if by_block.refill(now.monotonic_ms / 1000) < cost:
+        if not by_block.take(cost, now.monotonic_ms / 1000):
             return write_reply(query.number, None)
-        by_block.spend(cost)
         asked = AttestationsQuery(NO_ID, (self._attester.key,), query.first, query.blocks)
         answer = self._attester.answer(asked, now)
         self.answered += answer is not None

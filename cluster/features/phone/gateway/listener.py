@@ -58,10 +58,7 @@ class Strangers:
         self._opened[network] = bucket  # the most recently used is last
         while len(self._opened) > MAX_NETWORKS:
             del self._opened[next(iter(self._opened))]
-        if bucket.refill(now) < 1:
-            return True
-        bucket.spend(1)
-        return False
+        return not bucket.take(1, now)
 
     def mark_authenticated(self, descriptor: int) -> None:
         """Mark a connection as authenticated, so that it is never dropped to admit another."""

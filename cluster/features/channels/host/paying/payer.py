@@ -7,7 +7,6 @@ from functools import cached_property, lru_cache
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.news import blank_news, send_news
@@ -36,6 +35,7 @@ from cluster.features.channels.protocol.payments import (
     Quote,
 )
 from cluster.features.channels.protocol.reports import Report
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.types import SignedMessage
@@ -70,7 +70,7 @@ class Payer:
         self._screening = Screening(wallet, self._lines)
         self._review_at_ms = self._enter_at_ms = 0
         self._may_admit = False
-        self._quotes = Allowances(MAX_QUOTES, QUOTE_EVERY_MS)
+        self._quotes = rate_limits(MAX_QUOTES, QUOTE_EVERY_MS)
         self._shown: dict[int, tuple[int, int]] = {}
         """By member, when it may be shown proofs again, and how many of its ids have been looked up."""
 
@@ -245,14 +245,13 @@ class Payer:
 
     def _quote(self, asks: AskQuote, client: bytes) -> Quote:
         now_ms = self._wallet.context.now_ms
-        if not self._quotes.has_left(client, now_ms):
+        if not self._quotes[client].take(now_ms, HARD_QUOTE):
             raise Refusal(
                 PayTrouble.BUSY, "this client has asked for too many quotes", "try again in a second"
             )
-        self._quotes.use(client, HARD_QUOTE, now_ms)
         quoted = quote(self._wallet, asks, asks.channel)
         if quoted.parts == 1:
-            self._quotes.use(client, 1 - HARD_QUOTE, now_ms)
+            self._quotes[client].use(1 - HARD_QUOTE, now_ms)
         return quoted
 
     def _take(

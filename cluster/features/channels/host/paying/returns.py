@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.news import blank_news, send_news
@@ -14,6 +13,7 @@ from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrd
 from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
 from cluster.features.channels.protocol.orders import Judged, Refused
 from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.messages.codec import Message
 from lightning.values import Refusal
 
@@ -29,15 +29,14 @@ class Returns:
     """The proofs and questions for which members' answers are awaited."""
 
     def __init__(self, wallet: WalletParts) -> None:
-        self._wallet, self._allowances = wallet, Allowances(MAX_PROOFS, PROOF_EVERY_MS)
+        self._wallet, self._allowances = wallet, rate_limits(MAX_PROOFS, PROOF_EVERY_MS)
         self.jobs: list[Job[None]] = []
 
     def carry(self, asks: ShowReturn | AskKeptOrder, message: Message) -> None:
         """Begin to ask the members. Raise Refusal if the client asks too often."""
         client, now_ms = message.header.sender, self._wallet.context.now_ms
-        if not self._allowances.has_left(client, now_ms):
+        if not self._allowances[client].take(now_ms):
             raise Refusal(PayTrouble.BUSY, "this client has shown too many proofs", "try again in a second")
-        self._allowances.use(client, 1, now_ms)
         if isinstance(asks, ShowReturn):
             self.jobs.append(self._carry(asks, message))
         elif asks.client == client and asks.member < self._wallet.group.n:

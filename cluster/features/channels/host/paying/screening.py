@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.paying import planning
 from cluster.features.channels.host.paying.lines import Lines
 from cluster.features.channels.protocol.payments import AskQuote
+from cluster.protocol.machine.pacing import rate_limits
 from lightning.routing.finding import FirstHop, find_routes
 from lightning.routing.learning import Failed
 
@@ -21,14 +21,14 @@ class Screening:
     """It stores nothing and asks no member."""
 
     def __init__(self, wallet: WalletParts, lines: Lines) -> None:
-        self._wallet, self._lines, self._allowances = wallet, lines, Allowances(_MOST_MS, _EVERY_MS)
+        self._wallet, self._lines, self._allowances = wallet, lines, rate_limits(_MOST_MS, _EVERY_MS)
 
     def needs(self, client: bytes, asked: Sequence[AskQuote], jammed: Collection[bytes]) -> tuple[bytes, ...]:
         """Return the jammed channel that each invoice needs, or b"". Stop when the client's allowance is used."""
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
         if not jammed:
             return (b"",) * len(asked)
-        if not self._allowances.has_left(client, now_ms):
+        if not self._allowances[client].has_left(now_ms):
             return ()
         hoped, found = planning.hoped_for(wallet, wallet.records.state), []
         others = [self._soon(hop) for hop in hoped if hop.channel_id not in jammed]
@@ -36,8 +36,8 @@ class Screening:
             failed = Failed()
             used = [] if self._channels(each, others, failed) else self._channels(each, hoped, failed)
             found.append(next((channel_id for channel_id in used if channel_id in jammed), b""))
-            self._allowances.use(client, 1 + failed.work // _WORK_PER_MS, now_ms)
-            if not self._allowances.has_left(client, now_ms):
+            self._allowances[client].use(1 + failed.work // _WORK_PER_MS, now_ms)
+            if not self._allowances[client].has_left(now_ms):
                 break
         return tuple(found)
 

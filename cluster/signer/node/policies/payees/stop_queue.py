@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Sequence
 
 from cluster.protocol.board.payee_dossier import Dossier
-from cluster.protocol.machine.pacing import RateLimit
+from cluster.protocol.machine.pacing import rate_limits
 
 _MANY = 32
 """A proposer with more open stops than this has them assessed in turns."""
@@ -21,7 +21,7 @@ class StopQueue:
     def __init__(self, is_backed: Callable[[Dossier], bool]) -> None:
         """`is_backed` returns True for a stop that does not rest on its proposer's word alone."""
         self._is_backed = is_backed
-        self._turns = defaultdict[bytes, RateLimit](lambda: RateLimit(_AT_ONCE, TURN_MS))
+        self._turns = rate_limits(_AT_ONCE, TURN_MS)
         self.unread: set[bytes] = set()
         """The ids of the open proposals that have had news since they were last assessed."""
 

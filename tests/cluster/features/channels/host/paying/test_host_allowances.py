@@ -5,9 +5,9 @@ from worlds.nested import fresh
 from worlds.paying_host import SMALL_MSAT, Payers
 from worlds.paying_members import node_key
 
-from cluster.features.channels.host.allowances import Allowances
 from cluster.features.channels.host.paying.payer import HARD_QUOTE, MAX_QUOTES
 from cluster.features.channels.protocol.payments import AddInvoices, NewInvoice, PayTrouble
+from cluster.protocol.machine.pacing import rate_limits
 from lightning.invoices import Hint, InvoiceTerms, write_invoice
 from lightning.preimages import make_invoice_lock
 
@@ -40,7 +40,7 @@ def test_only_unpaid_invoices_use_up_the_allowance_of_a_client(world):
         )
         return world.ask_news(AddInvoices((new,))).invoices[0]
 
-    world.hosted().money.invoices._unpaid = Allowances(2, 3_600_000)
+    world.hosted().money.invoices._unpaid = rate_limits(2, 3_600_000)
     first, second, third = ask(), ask(), ask()
     assert (first.refused, second.refused, third.refused.tag) == (None, None, PayTrouble.BUSY)
     world.be_paid(first)
