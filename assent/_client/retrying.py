@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, field
 from typing import ClassVar
 
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
+from cluster.protocol.machine.pacing import Backoff
 
 __all__ = ["Retry", "ServiceTrouble"]
 
-_FIRST_DELAY_S = 1.0
+_FIRST_DELAY_MS = 1_000
 
 
 class ServiceTrouble(Event, frozen=True):
@@ -37,15 +37,14 @@ class ServiceTrouble(Event, frozen=True):
         return f"{self.subject}: {self.reason} ({self.code})"
 
 
-@dataclass(slots=True)
 class Retry:
     """Exponential back-off for one step, up to a delay of `longest_s`."""
 
-    longest_s: float
-    tries: int = 0
-    _delay_s: float = 0.0
-    _due_at: float = 0.0
-    _reported: set[str] = field(default_factory=set)
+    def __init__(self, longest_s: float) -> None:
+        self.tries = 0
+        self._backoff = Backoff(_FIRST_DELAY_MS, round(1_000 * longest_s))
+        self._due_at = 0.0
+        self._reported: set[str] = set()
 
     @property
     def is_due(self) -> bool:
@@ -64,8 +63,7 @@ class Retry:
     def postpone(self) -> None:
         """Delay the next try twice as long as the last one."""
         self.tries += 1
-        self._delay_s = min(max(_FIRST_DELAY_S, 2 * self._delay_s), self.longest_s)
-        self._due_at = time.monotonic() + self._delay_s
+        self._due_at = time.monotonic() + self._backoff.next_pause_ms() / 1_000
 
     def report(self, progress: Progress, trouble: ServiceTrouble) -> None:
         """Report a failure of the step, unless one with the same code was reported before."""
@@ -75,4 +73,5 @@ class Retry:
 
     def restart(self) -> None:
         """Make the step due now, and start again with the shortest delay."""
-        self.tries, self._delay_s, self._due_at = 0, 0.0, 0.0
+        self.tries, self._due_at = 0, 0.0
+        self._backoff.reset()

@@ -12,11 +12,12 @@ from dataclasses import dataclass, field
 from assent._calls import UnlockedKeys
 from cluster.errors import AuthenticationError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
+from cluster.protocol.machine.pacing import Backoff
 
 __all__ = ["Owner", "Passphrases"]
 
 PROOF_LIFE_S = 60.0
-_LONGEST_PAUSE_S = 300
+_FIRST_PAUSE_MS, _LONGEST_PAUSE_MS = 1_000, 300_000
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -36,7 +37,7 @@ class Passphrases:
     clock: Callable[[], float] = time.monotonic
     _trying: threading.Lock = field(default_factory=threading.Lock)
     _proofs: dict[str, tuple[float, Owner]] = field(default_factory=dict)
-    _wrong: int = 0
+    _backoff: Backoff = field(default_factory=lambda: Backoff(_FIRST_PAUSE_MS, _LONGEST_PAUSE_MS))
     _paused_until_s: float = 0
 
     def prove(self, passphrase: str) -> tuple[str, Owner]:
@@ -49,10 +50,9 @@ class Passphrases:
             try:
                 keys = UnlockedKeys(self.datadir, passphrase)
             except WrongPassphrase:
-                self._paused_until_s = self.clock() + min(2**self._wrong, _LONGEST_PAUSE_S)
-                self._wrong += 1
+                self._paused_until_s = self.clock() + self._backoff.next_pause_ms() / 1_000
                 raise WrongPassphrase("wrong passphrase") from None
-            self._wrong = 0
+            self._backoff.reset()
             owner = Owner(keys, keys if self.client is None else UnlockedKeys(self.client, passphrase))
         proof = secrets.token_urlsafe(24)
         self._proofs[proof] = self.clock() + PROOF_LIFE_S, owner

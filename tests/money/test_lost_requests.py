@@ -92,7 +92,7 @@ def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypa
 def test_a_coordinator_that_was_silent_at_the_start_is_asked_again(alone, monkeypatch):
     alone.signed(0, 1_000, by="client")
     monkeypatch.setattr("assent.service.holding._NODE_WAIT_S", 0)
-    monkeypatch.setattr("assent._client.retrying._FIRST_DELAY_S", 0)
+    monkeypatch.setattr("assent._client.retrying._FIRST_DELAY_MS", 0)
     alone.world.hook = lambda envelope: [] if envelope.sender == "coord" else [envelope]
     with alone.opened() as (client, wallet):
         ledger, watch = wallet.ledger, HoldWatch(client, wallet)

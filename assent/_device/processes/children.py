@@ -23,6 +23,7 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import MAX_CLIENTS, process_at
 from cluster.process.unix_sockets import clear_stale, listen
+from cluster.protocol.machine.pacing import Backoff
 
 __all__ = ["STOP_SIGNALS", "Child", "NotifierChild", "PartyChild", "ServiceChild", "Spawn"]
 
@@ -46,7 +47,8 @@ class Child:
         self.process: subprocess.Popen[bytes] | None = None
         self.exit_code: int | None = None
         """The code with which it has ended for good."""
-        self._started_at_s = self._delay_s = self._due_at_s = 0.0
+        self._started_at_s = self._due_at_s = 0.0
+        self._backoff = Backoff(1_000, 1_000 * _LONGEST_RESTART_S)
 
     @property
     def due_at_s(self) -> float:
@@ -87,9 +89,9 @@ class Child:
         self._start_later(_how(code))
 
     def _start_later(self, failure: str) -> None:
-        has_lasted = time.monotonic() - self._started_at_s > _LONGEST_RESTART_S
-        self._delay_s = 1 if has_lasted else min(max(1, 2 * self._delay_s), _LONGEST_RESTART_S)
-        self._due_at_s = time.monotonic() + self._delay_s
+        if time.monotonic() - self._started_at_s > _LONGEST_RESTART_S:
+            self._backoff.reset()
+        self._due_at_s = time.monotonic() + self._backoff.next_pause_ms() / 1_000
         if failure:
             self._report(failure)
 

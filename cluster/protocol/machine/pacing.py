@@ -20,7 +20,7 @@ def transfer_ms(size: int) -> int:
 
 
 class Backoff:
-    """The pause before a message is repeated. It doubles with each try, up to `longest_ms`."""
+    """The pause before a message or a failed step is repeated. It doubles with each try, up to `longest_ms`."""
 
     __slots__ = ("_first_ms", "_longest_ms", "_transfer_ms", "due_ms", "pause_ms", "sent_ms")
 
@@ -36,12 +36,16 @@ class Backoff:
         """Return True if the message was never sent, or its pause is over."""
         return self.sent_ms is None or now_ms >= self.due_ms
 
+    def next_pause_ms(self) -> int:
+        """Double the pause and return it, for a caller that keeps the time itself."""
+        self.pause_ms = min(max(self._first_ms, 2 * self.pause_ms), self._longest_ms)
+        return self.pause_ms
+
     def sent(self, now_ms: int, size: int = 0) -> None:
         """Note that a message of `size` bytes was sent, and begin the next pause."""
-        self.pause_ms = min(max(self._first_ms, 2 * self.pause_ms), self._longest_ms)
         self.sent_ms = now_ms
         self._transfer_ms = transfer_ms(size)
-        self.due_ms = now_ms + self.pause_ms + self._transfer_ms
+        self.due_ms = now_ms + self.next_pause_ms() + self._transfer_ms
 
     def reset(self) -> None:
         """Go back to the first pause, after an answer or a reconnection.

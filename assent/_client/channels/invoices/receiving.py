@@ -31,6 +31,7 @@ from cluster.features.channels.protocol.payments import (
     PaymentAsks,
 )
 from cluster.features.channels.protocol.requests import Status
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.records.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
 
 __all__ = [
@@ -43,10 +44,10 @@ __all__ = [
     "store_news",
 ]
 
-_ASK_EVERY_S = 4.0
+_ASK_EVERY_S = 4
 """The host tells of a payment unasked, so asking only makes up for a lost message."""
 
-_LONGEST_PAUSE_S = 16.0
+_LONGEST_PAUSE_S = 16
 """The service's pause between two passes over the invoices doubles up to this, until a reconnection."""
 
 _NEXT_PAGE_S, _PAGE_S = 0.5, 5.0
@@ -99,7 +100,7 @@ class InvoiceWatch:
         self._after, self._ask_at = 0, 0.0
         self._call: HostCall | None = None
         self._correcting: list[HostCall] = []
-        self._pause_s = _ASK_EVERY_S
+        self._backoff = Backoff(1_000 * _ASK_EVERY_S, 1_000 * _LONGEST_PAUSE_S)
         self._connection_mark = line.connection_mark
 
     @property
@@ -112,7 +113,7 @@ class InvoiceWatch:
         """Store what has arrived, and ask the next question if it is due. Return True if a record was added."""
         if self._connection_mark != self._line.connection_mark:
             self._connection_mark = self._line.connection_mark
-            self._pause_s = _ASK_EVERY_S
+            self._backoff.reset()
             self._ask_at = min(self._ask_at, time.monotonic() + _NEXT_PAGE_S)
         if time.monotonic() >= self._ask_at:
             self._ask_at = time.monotonic() + self._ask_next()
@@ -133,8 +134,9 @@ class InvoiceWatch:
         self._after = page[-1][0] if len(page) == MAX_BATCH else 0
         if self._after:
             return _NEXT_PAGE_S
-        pause_s = self._pause_s
-        self._pause_s = min(2 * pause_s, _LONGEST_PAUSE_S) if page else _ASK_EVERY_S
+        pause_s = self._backoff.next_pause_ms() / 1_000
+        if not page:
+            self._backoff.reset()
         return pause_s
 
 

@@ -19,6 +19,7 @@ from cluster.errors import ClusterError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
 from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, Request
 from cluster.protocol.records.log import Body
@@ -35,7 +36,7 @@ from taproot.invoices import read_invoice
 
 __all__ = ["LoopSearch"]
 
-_FIRST_PAUSE_S, _LONGEST_PAUSE_S = 10.0, 600.0
+_FIRST_PAUSE_MS, _LONGEST_PAUSE_MS = 10_000, 600_000
 
 
 @dataclass(slots=True)
@@ -53,7 +54,7 @@ class LoopSearch:
         self._ledger, self._line = ledger, line
         self._client, self._key = keys.identity().public, sealing_key(keys)
         self._members = {member: _Asking() for member in range(group_of(line.wallet).n)}
-        self._pause_s = _FIRST_PAUSE_S
+        self._backoff = Backoff(_FIRST_PAUSE_MS, _LONGEST_PAUSE_MS)
         self.due_at = 0.0
 
     def step(self) -> None:
@@ -66,8 +67,7 @@ class LoopSearch:
         elif time.monotonic() >= self.due_at:
             for member in self._members:
                 self._ask(member)
-            self.due_at = time.monotonic() + self._pause_s
-            self._pause_s = min(2 * self._pause_s, _LONGEST_PAUSE_S)
+            self.due_at = time.monotonic() + self._backoff.next_pause_ms() / 1_000
 
     def _answer(self, asking: _Asking) -> KeptOrder | None:
         with suppress(ClusterError):

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Sequence
 
 from cluster.features.channels.host.troubles import unexpected
+from cluster.protocol.machine.pacing import Backoff
 from lightning.values import Refusal
 
 type Job[T] = Generator[None, None, T]
@@ -48,7 +49,7 @@ class Worker:
         self.failures = 0
         """How many actions in a row have failed, the last one with `trouble`."""
         self._job: Job[None] | None = None
-        self._pause_ms = self._resume_at_ms = 0
+        self._backoff = Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
 
     @property
     def is_busy(self) -> bool:
@@ -57,7 +58,7 @@ class Worker:
 
     def hurry(self) -> None:
         """End the pause, because something new was asked for."""
-        self._pause_ms = self._resume_at_ms = 0
+        self._backoff = Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
 
     def run(self, now_ms: int) -> bool:
         """Work until a job waits or nothing is due. Return True if an action began or ended."""
@@ -65,7 +66,7 @@ class Worker:
         for _ in range(_MAX_ACTIONS):
             try:
                 if self._job is None:
-                    if now_ms < self._resume_at_ms:
+                    if not self._backoff.is_due(now_ms):
                         break
                     if (action := self._choose()) is None:
                         self.trouble = None
@@ -79,11 +80,12 @@ class Worker:
             except Exception as fault:  # the pause lets the other workers run in the next turns
                 self._pause(unexpected(fault), now_ms)
                 raise
-            has_moved, self._job, self._pause_ms = True, None, 0
+            has_moved, self._job = True, None
+            self._backoff.reset()
             self.trouble, self.failures = None, 0
         return has_moved
 
     def _pause(self, trouble: Refusal, now_ms: int) -> None:
-        self._pause_ms = min(max(2 * self._pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
-        self._job, self._resume_at_ms = None, now_ms + self._pause_ms
+        self._backoff.sent(now_ms)
+        self._job = None
         self.trouble, self.failures = trouble, self.failures + 1

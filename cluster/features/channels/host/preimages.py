@@ -14,6 +14,7 @@ from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
 from cluster.features.channels.protocol.false_locks import FALSE_LOCK
 from cluster.features.channels.protocol.orders import Opening
 from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.protocol.machine.pacing import Backoff
 from frost.keys import ThresholdKey
 from frost.locks import is_proven_opening
 from lightning.group import Group
@@ -128,7 +129,8 @@ class Opener:
         self._asked: set[bytes] = set()
         self._doubted: set[bytes] = set()
         """The hashes whose locks t openings have not opened. Only for these are members asked for proofs."""
-        self._height, self._retry_at_ms, self._pause_ms = -1, 0, 0
+        self._height, self._retry_at_ms = -1, 0
+        self._backoff = Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
 
     @property
     def is_busy(self) -> bool:
@@ -154,7 +156,8 @@ class Opener:
             openings = {member: reply.point for member, reply in answers.good.items()}
             if (preimage := unlock_preimage(group.t, group.key, locks[index], openings)) is not None:
                 self._preimages.learn(preimage)
-                self.trouble, self._pause_ms = None, 0
+                self.trouble = None
+                self._backoff.reset()
             return preimage is not None or self._is_proven(locks[index], answers)
 
         orders = [AskPreimage(lock.payment_hash, lock.payment_hash in self._doubted) for lock in locks]
@@ -182,8 +185,7 @@ class Opener:
         return sum(proven) >= self._group.t
 
     def _fail(self, lock: InvoiceLock, answers: Answers[Opening]) -> None:
-        self._pause_ms = min(max(2 * self._pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
-        self._retry_at_ms = self._context.now_ms + self._pause_ms
+        self._retry_at_ms = self._context.now_ms + self._backoff.next_pause_ms()
         if len(answers.good) < self._group.t:
             self.trouble = self._rounds.failure(answers, self._group.t)
         elif self._is_proven(lock, answers):

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from functools import partial
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
+from cluster.protocol.machine.pacing import Backoff
 from lightning.log import returning
 from lightning.log.steps import Back
 from lightning.values import Refusal
@@ -20,8 +22,7 @@ class Returns:
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet = wallet
         self.worker = Worker(self._choose)
-        self._paused: dict[int, tuple[int, int]] = {}
-        """By member, the time of its last return and the pause after it."""
+        self._pauses = defaultdict[int, Backoff](lambda: Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS))
 
     def _choose(self) -> Action | None:
         wallet = self._wallet
@@ -31,8 +32,7 @@ class Returns:
         if wallet.records.state.retiring is not None:  # `resume` comes first
             return None
         for member, step in asking.items():
-            at_ms, pause_ms = self._paused.get(member, (0, 0))
-            if wallet.context.now_ms >= at_ms + pause_ms and self._is_next(step):
+            if self._pauses[member].is_due(wallet.context.now_ms) and self._is_next(step):
                 return partial(self._enter, member, step)
         return None
 
@@ -47,6 +47,5 @@ class Returns:
     def _enter(self, member: int, step: Back) -> Job[None]:
         wallet = self._wallet
         yield from wallet.log.commit(step)
-        _, pause_ms = self._paused.get(member, (0, 0))
-        self._paused[member] = wallet.context.now_ms, min(max(2 * pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
+        self._pauses[member].sent(wallet.context.now_ms)
         wallet.rounds.catch_up(member)

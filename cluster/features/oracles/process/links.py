@@ -17,6 +17,7 @@ from cluster.features.oracles.process.wire import WireQuery, read_reply, write_q
 from cluster.io.transport import Arrived, Bucket
 from cluster.io.transport.messages import send_message, take_message
 from cluster.io.transport.profile import KEEPALIVE_OPTIONS, prepare
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery
@@ -30,10 +31,10 @@ MAX_OPEN_PER_ASKER = 6
 PATIENCE_S = 20.0
 """How long an oracle may take to connect or to reply before it gets a new connection. A proxy triples it."""
 
-RECONNECT_S = 2.0
+RECONNECT_S = 2
 """The pause before a new connection, which also limits the work that a misbehaving oracle can cause."""
 
-LONGEST_RECONNECT_S = 16.0
+LONGEST_RECONNECT_S = 16
 """The pause doubles up to this with each connection that ends without a valid answer."""
 
 _ASKER_PER_SECOND, _ASKER_AT_ONCE, _QUERY_COST = 500, 1_500, 25
@@ -120,7 +121,7 @@ class _Link:
         """The routing id, which is empty until the connection is up, and the start of an incomplete reply."""
         self._open: dict[int, tuple[AttestationsQuery, float]] = {}
         self._number = 0
-        self._pause_s = RECONNECT_S
+        self._backoff = Backoff(1_000 * RECONNECT_S, 1_000 * LONGEST_RECONNECT_S)
         self._answered_s: float | None = None
         self._trouble = "not connected"
         self._connect(now_s)
@@ -176,7 +177,7 @@ class _Link:
             if len(answer.blocks) > query.count or verify_attested(answer.key, answer.tip) is None:
                 raise ValueError("an invalid answer")
             self._answered_s, self._trouble = now_s, ""
-            self._pause_s = RECONNECT_S
+            self._backoff.reset()
             if answer.key in query.keys:
                 yield replace(answer, asker=query.asker)
         if self._buffer and not self._open:
@@ -193,8 +194,7 @@ class _Link:
 
     def _drop(self, trouble: str, now_s: float) -> None:
         self._close()
-        self._trouble, self._connect_s = trouble, now_s + self._pause_s
-        self._pause_s = min(2 * self._pause_s, LONGEST_RECONNECT_S)
+        self._trouble, self._connect_s = trouble, now_s + self._backoff.next_pause_ms() / 1_000
 
     def _close(self) -> None:
         if self.socket is not None:
