@@ -21,6 +21,7 @@ from cluster.features.phone.device.wallet_acts import (
     WalletAct,
 )
 from cluster.protocol.requests.wallet_payloads import Blocks
+from policy.profile.wording import read_day
 
 
 class State(PageAct, frozen=True, tag="state"):
@@ -178,7 +179,7 @@ Act = (
 
 
 def _day(text: str) -> date | None:
-    day = date.fromisoformat(text) if text else None
+    day = read_day(text, is_lenient=True) if text else None
     if day is not None and not 1970 <= day.year < 4000:
         raise ValueError("the year is out of range")
     return day

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, time
 
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import UsageError
@@ -18,6 +18,7 @@ from cluster.protocol.roster.roster import NAME
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet, spec_for_channels
 from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 from cluster.protocol.wallets.scheme_table import spec_of
+from policy.profile.wording import read_day
 from taproot import AFTER_IS_TIME, OLDER_IS_TIME
 
 _TIMED = re.compile(r"and_v\(v:(?P<inner>.+),(?P<lock>older|after)\((?P<until>[^()]+)\)\)")
@@ -27,7 +28,6 @@ _FROST = re.compile(r"pk\(frost\((?P<wallet>[^()]+)\)\)")
 _MULTI = re.compile(r"multi_a\((?P<needed>[0-9]{1,2}),(?P<keys>[^()]+)\)")
 _NUMBER = re.compile(r"\d{1,20}")
 _SPAN = re.compile(r"([0-9]{1,6})([dh])")
-_DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _UNIT_S = 512
 _HELP = (
     "write `NAME=MINISCRIPT`, such as `inheritance=and_v(v:pk(heir),older(52560))`; the signers can be pk(NAME), "
@@ -198,9 +198,7 @@ def _after(text: str) -> int:
     if _NUMBER.fullmatch(text) and 0 < int(text) < 1 << 31:
         return int(text)
     try:
-        if not _DAY.fullmatch(text):
-            raise ValueError
-        moment = int(datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC).timestamp())
+        moment = int(datetime.combine(read_day(text), time.min, UTC).timestamp())
     except ValueError:
         moment = 0
     if not AFTER_IS_TIME <= moment < 1 << 31:  # a script would read an earlier day as a height

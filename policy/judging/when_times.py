@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, time
 
 from policy.judging.condition import CHAIN, LIMITS, WHEN, Condition, Said, at_least, flag, ordered, typed
 from policy.judging.facts import ChainFacts, CoinFacts, Facts
@@ -13,7 +12,7 @@ from policy.profile.read_values import Context, need_zone, read_hours, read_unit
 from policy.profile.tree import Node, ProfileError, need_text
 from policy.profile.units import COUNT, DURATION
 from policy.profile.values import Hours, Value, Words
-from policy.profile.wording import duration, remaining, shown
+from policy.profile.wording import duration, read_day, remaining, shown
 
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 _CLOCK = "the policy clock, in the profile's time zone"
@@ -21,7 +20,6 @@ _SPEND = "the transaction"
 NO_CLOCK = "this node has no clock"
 IN_DOUBT = "the clock jumped, or the node restarted, and nobody has confirmed the time"
 """The reason given when a time condition cannot be decided, because the unconfirmed policy clock may be behind."""
-_DATE = re.compile(r"([0-9]{4})-([0-9]{2})-([0-9]{2})")
 
 
 def _local(profile: Profile, facts: Facts) -> datetime | str:
@@ -63,12 +61,9 @@ def _read_date(node: Node, context: Context) -> Value:
     """Parse a date and return its start in the profile's zone, in ms."""
     hint = "write a date such as `2027-01-31`"
     text = need_text(node, hint)
-    match, zone = _DATE.fullmatch(text), need_zone(node, context)
+    zone = need_zone(node, context)
     try:
-        if match is None:
-            raise ValueError(text)
-        moment = datetime(int(match[1]), int(match[2]), int(match[3]), tzinfo=zone.tz)
-        return int(moment.timestamp()) * 1000
+        return int(datetime.combine(read_day(text), time.min, zone.tz).timestamp()) * 1000
     except (ValueError, OverflowError):
         raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is not a date; {hint}") from None
 

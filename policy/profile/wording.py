@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # the settings parser imports this module and must not load the Bitcoin library
@@ -80,6 +80,17 @@ def elapsed(milliseconds: int) -> str:
     if days:
         return f"{days}d {hours}h"
     return f"{hours}h" if hours else f"{milliseconds // _MINUTE}min"
+
+
+def read_day(text: str, *, is_lenient: bool = False) -> date:
+    """Parse a day such as `2027-01-05`, or raise ValueError. `is_lenient` admits `2027-1-5` and all of ISO 8601."""
+    try:
+        day = date.fromisoformat(text)
+    except ValueError:
+        day = datetime.strptime(text, "%Y-%m-%d").date()
+    if not is_lenient and day.isoformat() != text:
+        raise ValueError("the day is not written as YYYY-MM-DD")
+    return day
 
 
 def utc_date(wall_ms: int) -> str:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, timedelta
+from datetime import date, timedelta
 
 from cluster.errors import UsageError
-from policy.profile.wording import shown
+from policy.profile.wording import read_day, shown
 
 __all__ = ["day_of"]
 
@@ -22,7 +22,7 @@ def day_of(text: str | None, option: str, today: date) -> date | None:
     if text.lower() in days_ago:
         return today - timedelta(days=days_ago[text.lower()])
     try:
-        return datetime.strptime(text, "%Y-%m-%d").date()
+        return read_day(text, is_lenient=True)
     except ValueError:
         raise UsageError(
             f"{option}: '{shown(text, 40)}' is no day; write YYYY-MM-DD, today, yesterday or a weekday",
