@@ -19,13 +19,12 @@ from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_payees import PersonPayees
-from cluster.devices.person_requests import RequestView
+from cluster.devices.person_requests import RequestView, sign_rejection, sign_release
 from cluster.devices.policy_search import PolicySearch
 from cluster.devices.polling import Polling
 from cluster.devices.service_call import ServiceCall
 from cluster.protocol.board.moves import is_moved
 from cluster.protocol.board.payee_drafts import Draft
-from cluster.protocol.board.rejections import sign_rejection, sign_release
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step

@@ -4,14 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from itertools import batched
 
 from cluster.devices.client_views import ENDED, NodeView, receive_nodes
+from cluster.protocol.board.board import Board
+from cluster.protocol.board.rejections import is_standing, payee_hash
+from cluster.protocol.board.statements import Kept
+from cluster.protocol.board.table import RULES
 from cluster.protocol.board.votes import Votes
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
 from cluster.protocol.messages.payee_facts import Recognition
+from cluster.protocol.messages.rejections import MAX_PAYEES, Rejected
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.precedents import covered_by_refusal
 from cluster.protocol.requests.subject import Subject
+
+_MAX_RELEASED = 200
+"""The most rejections that fit into one release."""
 
 
 @dataclass(slots=True)
@@ -163,3 +175,30 @@ def _receipt(signed: SignedMessage, expected: tuple[bytes, bytes, bytes, bytes, 
             "status-receipt", "the receipt is from another node, or for another request or approver"
         )
     return body
+
+
+def sign_rejection(board: Board, subject: Subject, said_at_ms: int, turn: Turn) -> list[Kept]:
+    """Sign the statements that reject a request. Raise ValueError, with nothing stored, if the quota is full."""
+    kind = StatementKind.REJECTION
+    payments = dict.fromkeys((payee_hash(payee), sats) for payee, sats in covered_by_refusal(subject))
+    parts = list(batched(payments, MAX_PAYEES, strict=False)) or [()]
+    running = sum(board.is_running(kept, turn.now) for kept in board.of_kind(kind, board.me))
+    if running + len(parts) > RULES[kind].quota:
+        raise ValueError(
+            f"this device has signed {running:,} rejections in 7 days, and the nodes keep no more; "
+            "freeze the wallet, or ask a node's owner to refuse the request"
+        )
+    bodies = (Rejected(subject.spend_id, subject.psbt_id, said_at_ms, part) for part in parts)
+    wallet_id = subject.wallet.wallet_id
+    return [board.sign(turn, kind, subject.request_id, body, wallet_id=wallet_id) for body in bodies]
+
+
+def sign_release(board: Board, subject: Subject, turn: Turn) -> list[Kept]:
+    """Sign the release that an approval needs, if this approver has rejected the spend. Raise ValueError as `sign`."""
+    own = board.of_kind(StatementKind.REJECTION, board.me)
+    of_spend = (kept for kept in own if kept.read(Rejected).spend_id == subject.spend_id)
+    standing = [kept.id for kept in of_spend if is_standing(board, kept, subject.psbt_id)]
+    if not standing:
+        return []
+    named, wallet_id = standing[-_MAX_RELEASED:], subject.wallet.wallet_id
+    return [board.sign(turn, StatementKind.RELEASE, subject.psbt_id, wallet_id=wallet_id, after=named)]

@@ -17,7 +17,6 @@ from assent.cli import people
 from cluster.admin.answered import Answered
 from cluster.coordinator.job import State
 from cluster.features.phone.device.person_views import ApproverViews
-from cluster.protocol.board import rejections
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.board import StatementKind
 from cluster.protocol.messages.kinds import Kind
@@ -327,7 +326,7 @@ def test_a_node_needs_no_request_to_apply_it():
 
 
 def test_a_large_batch_takes_several_statements_and_one_release(monkeypatch):
-    monkeypatch.setattr(rejections, "MAX_PAYEES", 1)
+    monkeypatch.setattr("cluster.devices.person_requests.MAX_PAYEES", 1)
     firm = Firm()
     first = firm.refused(psbt=draft(firm.wallet, (STRANGER, 5_000), (OTHER, 5_000)))
     assert len(firm.kept("node1")) == 2
