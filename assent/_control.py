@@ -6,15 +6,15 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from cluster.admin import member_requests, requests
-from cluster.admin.member_replies import MembersShown, RosterStoreCopy
-from cluster.admin.replies import BackupFile, EvidenceFile
-from cluster.admin.status_replies import EvidenceShown
+from cluster.admin.control import member_requests, requests
+from cluster.admin.control.member_replies import MembersShown, RosterStoreCopy
+from cluster.admin.control.replies import BackupFile, EvidenceFile
+from cluster.admin.control.status_replies import EvidenceShown
 from cluster.errors import ConfigError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_role
 from cluster.process.control_socket import control_call
+from cluster.process.settings.config import read_role
 
 __all__ = ["Process", "Signer"]
 

@@ -18,7 +18,7 @@ from assent._client.payments.order import Intending, Order
 from assent._client.payments.planning.unstored import reading_bill
 from assent._client.payments.repeats.repeats import exact_id
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 
 __all__ = [
     "Payees",

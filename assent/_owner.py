@@ -20,8 +20,8 @@ from assent._device.policies.profile_files import read_profile_files, read_profi
 from assent.events import Progress, ignore
 from assent.node import Node as ControlledNode
 from assent.node import Signer
-from cluster.admin.pending import DecisionResult, Matter, PolicySet
-from cluster.admin.replies import FreezeState
+from cluster.admin.control.pending import DecisionResult, Matter, PolicySet
+from cluster.admin.control.replies import FreezeState
 from cluster.errors import UsageError, Waiting
 from cluster.signer.judge.profiles import Texts
 from policy.reading.alarms import MAX_FREEZE_MS

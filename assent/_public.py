@@ -1,12 +1,12 @@
 """The names that `import assent` offers. None is ever removed."""
 
 from assent._client.addresses.addresses import NewAddress
-from assent._client.channels.collected import Collected
+from assent._client.channels.closing.collected import Collected
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus
 from assent._client.channels.payments.choosing import Via
 from assent._client.events import BackendLost, Broadcast
-from assent._client.payment_state.event_log import (
+from assent._client.payment_state.events.event_log import (
     EventApproval,
     EventDeposit,
     EventForward,
@@ -41,9 +41,9 @@ from assent.errors import (
 )
 from assent.events import Event, Level
 from assent.wallet import Wallet
-from cluster.admin.limit_replies import AmountsShown
-from cluster.admin.payee_requests import PayeeFound
-from cluster.admin.pending import (
+from cluster.admin.control.limit_replies import AmountsShown
+from cluster.admin.control.payee_requests import PayeeFound
+from cluster.admin.control.pending import (
     AmountShown,
     AmountsProposed,
     ChangeShown,
@@ -58,12 +58,12 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.replies import FreezeState
-from cluster.admin.status_replies import NodeStatus
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.admin.control.replies import FreezeState
+from cluster.admin.control.status_replies import NodeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.payees.shown import KnownPayee
 from cluster.protocol.payees.shown import Payment as RecognisedPayee
-from cluster.protocol.records.payment_terms import (
+from cluster.protocol.records.client.payment_terms import (
     InvoiceStage,
     OnChain,
     Origin,
@@ -74,7 +74,7 @@ from cluster.protocol.records.payment_terms import (
     Status,
     StopReason,
 )
-from cluster.protocol.requests.channel_results import (
+from cluster.protocol.requests.service.channel_results import (
     Channel,
     ChannelCondition,
     ChannelEnding,
@@ -88,7 +88,7 @@ from cluster.protocol.requests.channel_results import (
     HintHop,
     RouteHint,
 )
-from cluster.protocol.requests.payment_results import (
+from cluster.protocol.requests.service.payment_results import (
     AttemptInfo,
     ChannelPayment,
     InvoiceProgress,
@@ -98,7 +98,7 @@ from cluster.protocol.requests.payment_results import (
     PaymentInfo,
     PaymentResult,
 )
-from cluster.protocol.requests.wallet_results import Balance, ChannelFunds, HistoryEntry, Utxo
+from cluster.protocol.requests.service.wallet_results import Balance, ChannelFunds, HistoryEntry, Utxo
 from cluster.protocol.wallets.leaf_locks import LeafOpening
 from cluster.protocol.wallets.leaf_warnings import LeafWarning
 

@@ -11,7 +11,7 @@ from assent._client.books import holdings
 from assent._client.client_device import reject_viewer
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import uses_store
-from assent._client.payment_state.event_log import WalletEvent
+from assent._client.payment_state.events.event_log import WalletEvent
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, named_wallet, only_receives

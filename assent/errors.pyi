@@ -1,8 +1,8 @@
 """The errors of the Python API, as type checkers and editors see them."""
 
 from cluster import errors as _errors
-from cluster.protocol.records.payment_terms import Outcome
-from cluster.protocol.requests.payment_results import PaymentInfo
+from cluster.protocol.records.client.payment_terms import Outcome
+from cluster.protocol.requests.service.payment_results import PaymentInfo
 
 # At run time these are the classes of `cluster.errors`, a layer that cannot name the types of the two attributes.
 class ClusterError(_errors.ClusterError):

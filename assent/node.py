@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from assent._control import Process, Signer
-from cluster.admin import member_requests, replies, reports, requests, status_replies
-from cluster.admin.channel_replies import HostApproved, MemberChannel
-from cluster.admin.channel_requests import (
+from cluster.admin.control import member_requests, replies, reports, requests, status_replies
+from cluster.admin.control.channel_replies import HostApproved, MemberChannel
+from cluster.admin.control.channel_requests import (
     ApproveChannels,
     ApproveExit,
     ApproveHost,
@@ -29,8 +29,8 @@ from cluster.admin.channel_requests import (
     MemberNeeds,
     UseSettings,
 )
-from cluster.admin.member_replies import MembersProposal, MembersShown
-from cluster.admin.payee_requests import (
+from cluster.admin.control.member_replies import MembersProposal, MembersShown
+from cluster.admin.control.payee_requests import (
     FindPayee,
     GetOurWallets,
     GetPayeeNames,
@@ -40,7 +40,7 @@ from cluster.admin.payee_requests import (
     ProposePayee,
     RemovePayee,
 )
-from cluster.admin.pending import (
+from cluster.admin.control.pending import (
     AmountsProposed,
     ChangeShown,
     DecisionResult,
@@ -51,16 +51,16 @@ from cluster.admin.pending import (
     RemovalProposed,
     RequestShown,
 )
-from cluster.admin.request_fields import id_of
+from cluster.admin.control.request_fields import id_of
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from policy.judging.grants import ANY_COUNT, fee_allowance
 
 if TYPE_CHECKING:
-    from cluster.admin.limit_replies import AmountsShown
+    from cluster.admin.control.limit_replies import AmountsShown
     from cluster.protocol.members.statements import Edits
-    from cluster.protocol.messages.offline import BundleAsk
+    from cluster.protocol.messages.spending.offline import BundleAsk
     from cluster.protocol.roster.roster import Roster
     from cluster.signer.judge.profiles import Texts
     from policy.profile.named_wallets import NamedWallet
@@ -261,7 +261,7 @@ class Node(Process):
         Fees count against that total. By default, `fees_sats` is 5,000 for each payment, but at most a quarter of
         `sum_sats`, and 0 for an offer.
         """
-        from cluster.admin.grant_wallets import granting_wallet
+        from cluster.admin.policy.grant_wallets import granting_wallet
         from cluster.protocol.inputs.policy_payees import check_grant_sum, grant_total, read_grant_payee
         from cluster.signer.judge.grants import GrantBody, sign_grant
         from taproot import Network
@@ -307,7 +307,7 @@ class Node(Process):
 
     def payee_lists(self) -> PayeeLists:
         """Return the payee lists that the active policies load from files."""
-        from cluster.admin.policies import lists_in
+        from cluster.admin.policy.policies import lists_in
 
         return lists_in(self._call(requests.GetPayeeLists()).payees)
 
@@ -372,7 +372,7 @@ class Node(Process):
 
     def amounts(self, typed: Mapping[str, str] | None = None, *, wallet: str = "") -> AmountsShown:
         """Return the amounts of a wallet's policy by name, and what the `typed` ones would change."""
-        from cluster.admin.limit_verbs import GetAmounts
+        from cluster.admin.policy.limit_verbs import GetAmounts
 
         return self._call(GetAmounts(wallet, dict(typed or {})))
 
@@ -544,7 +544,7 @@ class Node(Process):
     def _call_with_proof[R: Struct](
         self, request: requests.Request[R], challenge: replies.Challenge, signer: Signer
     ) -> R:
-        from cluster.admin.proofs import proof_of
+        from cluster.admin.control.proofs import proof_of
 
         return request.parse_reply(
             self._send(proof_of({**request.to_json(), "challenge": challenge.challenge}, signer))

@@ -17,7 +17,7 @@ from assent._client.books.export import csv_lines
 from assent._client.books.labels import set_label
 from assent._client.books.unpaid_reports import confirmed_export, confirming_absence
 from assent._client.channels import overview as channel_overview
-from assent._client.channels.collected import Collected
+from assent._client.channels.closing.collected import Collected
 from assent._client.channels.invoices import handing_out, invoices
 from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut, list_loop_outs
@@ -39,7 +39,7 @@ from assent._client.paying import (
     start_bump,
     start_cancel,
 )
-from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payment_state.events.event_log import EventLog, WalletEvent
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.dry_run import Preview
@@ -77,9 +77,9 @@ from assent.events import Progress, ignore
 from cluster.process.party import opened
 from cluster.protocol.inputs.sources import names_source, read_source
 from cluster.protocol.messages.kinds import NO_ID, Request
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.channel_results import Channel, ChannelWallet, RouteHint
-from cluster.protocol.requests.wallet_results import Balance, HistoryEntry, Utxo
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.channel_results import Channel, ChannelWallet, RouteHint
+from cluster.protocol.requests.service.wallet_results import Balance, HistoryEntry, Utxo
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["Wallet"]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.protocol.records.channel_payloads import unpacked
+from cluster.protocol.records.channel.channel_payloads import unpacked
 from lightning.log.events import Acknowledged, Certified
 from lightning.log.steps import Certificate
 from lightning.values import decode

@@ -15,7 +15,7 @@ from msgspec import structs
 from cluster.protocol.messages.codec import Message, stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Header, Request
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.precedents import KeptReplyRecord, RefusalRecord
+from cluster.protocol.records.signer.precedents import KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.precedents import BINDS_MS, EarlierRefusal, payees_of

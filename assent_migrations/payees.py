@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from cluster.protocol.board.payee_dossier import Dossier
-from cluster.protocol.messages.codec import BadMessage, Message, encode, open_inner, stored_message
-from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.payees import PayeeReport
-from cluster.protocol.messages.stored_payees import (
+from cluster.protocol.messages.changes.payees import PayeeReport
+from cluster.protocol.messages.changes.stored_payees import (
     StoredAddition,
     StoredAmounts,
     StoredRemoval,
     StoredReply,
     StoredReport,
 )
-from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.messages.codec import BadMessage, Message, encode, open_inner, stored_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.signer.payees import LIFE_MS, PayeeStatement
+from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 

@@ -8,8 +8,8 @@ from typing import Any
 from msgspec import convert, msgpack
 
 from assent_migrations.sentences import kind_of_wait
-from cluster.protocol.records.payment_terms import PaymentCondition, condition_of_waits
-from cluster.protocol.requests.wallet_payloads import Overview
+from cluster.protocol.records.client.payment_terms import PaymentCondition, condition_of_waits
+from cluster.protocol.requests.service.wallet_payloads import Overview
 from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["stored_overview"]

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from cluster.protocol.messages.changes.policies import PolicyChange, PolicyConsent
 from cluster.protocol.messages.codec import BadMessage, open_inner, stored_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.policies import PolicyChange, PolicyConsent
 from cluster.protocol.records.changes import ChangeAnnounced, ConsentRecord
-from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.requests.changes.policy_changes import Terms
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["announced_in", "consent_in"]

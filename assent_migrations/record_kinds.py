@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from cluster.protocol.messages.closing import WITHDRAWN, CloseRelay
+from cluster.protocol.messages.changes.device_notes import SignedNote
+from cluster.protocol.messages.changes.holds import HoldBody, HoldKind
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.device_notes import SignedNote
-from cluster.protocol.messages.holds import HoldBody, HoldKind
+from cluster.protocol.messages.spending.closing import WITHDRAWN, CloseRelay
 from cluster.protocol.messages.types import Bytes32, Count, Millis, SignedMessage
-from cluster.protocol.records.freezes import FreezeMoved
-from cluster.protocol.records.holds import HoldRestored, HoldSettled
 from cluster.protocol.records.journal import ClosedRecord
 from cluster.protocol.records.log import NO_WALLET, Body, Deleted
+from cluster.protocol.records.signer.freezes import FreezeMoved
+from cluster.protocol.records.signer.holds import HoldRestored, HoldSettled
 
 
 class FreezeDelayed(Body, frozen=True):

@@ -13,7 +13,7 @@ from typing import Any
 from msgspec import msgpack
 
 from assent_migrations.sentences import kind_of_wait
-from cluster.protocol.messages.signing import (
+from cluster.protocol.messages.spending.signing import (
     MAX_TOLD_OUTPUTS,
     MAX_TOLD_REFUSALS,
     PayeeRefused,

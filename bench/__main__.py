@@ -19,48 +19,49 @@ from pathlib import Path
 
 from bench.table import Table, render
 
-PARTS = (
-    "crypto",
-    "policy",
-    "payees",
-    "machines",
-    "process",
-    "cluster",
+MODULES = (
+    "cryptography.crypto",
+    "signers.policy",
+    "signers.payees",
+    "signers.machines",
+    "signers.process",
+    "signers.cluster",
     "release",
     "speed",
-    "commands",
-    "flood",
-    "backlog",
-    "board",
-    "links",
-    "growth",
-    "node_log",
-    "payments",
-    "dashboard",
-    "electrum",
-    "encryption",
+    "paying.commands",
+    "signers.flood",
+    "signers.backlog",
+    "signers.board",
+    "signers.links",
+    "signers.growth",
+    "signers.node_log",
+    "paying.payments",
+    "paying.dashboard",
+    "paying.electrum",
+    "paying.encryption",
     "service",
     "withdrawals",
-    "store",
-    "takeover",
-    "wallet",
-    "selection",
-    "swaps",
-    "routes",
-    "channels",
-    "distant",
-    "forwards",
-    "offers",
-    "paywall",
-    "restarts",
-    "channel_growth",
-    "dealing",
-    "channel_history",
-    "many_channels",
-    "oracles",
-    "joining",
+    "paying.store",
+    "paying.takeover",
+    "paying.wallet",
+    "paying.selection",
+    "cryptography.swaps",
+    "lightning.routes",
+    "lightning.channels",
+    "lightning.distant",
+    "lightning.forwards",
+    "lightning.offers",
+    "lightning.paywall",
+    "lightning.restarts",
+    "lightning.channel_growth",
+    "lightning.dealing",
+    "lightning.channel_history",
+    "lightning.many_channels",
+    "cryptography.oracles",
+    "signers.joining",
     "phone",
 )
+PARTS = {module.rpartition(".")[2]: f"bench.{module}" for module in MODULES}
 WITH_ROWS = ("release", "speed", "withdrawals", "channels")
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
@@ -80,10 +81,10 @@ def tables_of(part: str) -> Callable[[], Iterator[Table]]:
     if name not in PARTS:
         raise ValueError(f"no such part: {name} (there are {', '.join(PARTS)})")
     if not chosen:
-        return lambda: importlib.import_module(f"bench.{name}").tables()
+        return lambda: importlib.import_module(PARTS[name]).tables()
     if name not in WITH_ROWS:
         raise ValueError(f"the rows of {name} cannot be chosen; only those of {', '.join(WITH_ROWS)} can")
-    module = importlib.import_module(f"bench.{name}")
+    module = importlib.import_module(PARTS[name])
     rows = chosen.split(",")
     if unknown := [row for row in rows if row not in module.ROWS]:
         raise ValueError(f"no such row: {unknown[0]} (there are {', '.join(module.ROWS)})")

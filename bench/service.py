@@ -30,7 +30,7 @@ from worlds.ports import free_port
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.living import FRIEND, THRESHOLD
-from bench.process import resident_mib
+from bench.signers.process import resident_mib
 from bench.speed import BenchCluster
 from bench.table import Table
 from cluster.io.storage.datadir import DataDir

@@ -35,7 +35,7 @@ from assent._client.payments.programs.queued import draft_next
 from assent._client.payments.programs.request_share import RequestShare
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, synced_wallet
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.known_wallet import known_wallet
 from assent.demo.local_cluster import CLIENT
 from assent.events import ignore
 from bench.blocks import Blocks, Transaction, transaction

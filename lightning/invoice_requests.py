@@ -6,12 +6,12 @@ from contextlib import suppress
 
 from curve import SecretScalar, schnorr_sign, tagged_hash
 from lightning.invoices import read_payable
-from taproot.bolt11 import bytes_words
-from taproot.invoices import NotProven, read_invoice
-from taproot.offer_invoices import ASKED, CHAIN, NONCE, PAYER_ID, QUANTITY, SIGNATURE, digest_of
-from taproot.offers import CHAIN_HASHES, Offer, offer_in, refused_as
+from taproot.lightning.bolt11 import bytes_words
+from taproot.lightning.invoices import NotProven, read_invoice
+from taproot.lightning.offer_invoices import ASKED, CHAIN, NONCE, PAYER_ID, QUANTITY, SIGNATURE, digest_of
+from taproot.lightning.offers import CHAIN_HASHES, Offer, offer_in, refused_as
+from taproot.lightning.tlv import Reader, WireError, write_records
 from taproot.spend import MAX_MONEY_SATS, Invoice, Network
-from taproot.tlv import Reader, WireError, write_records
 
 _MAX_ERROR_CHARS, _ERROR = 200, 5
 

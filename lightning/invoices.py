@@ -10,19 +10,14 @@ from msgspec import Struct
 from curve import Point
 from lightning.node_key import NodeKey
 from lightning.values import U16, U32, Bytes33, Value
-from taproot import bolt11
-from taproot.blinded_paths import BlindedPath, read_paths
-from taproot.invoice_amounts import with_amount
-from taproot.invoices import (
-    BLINDED_FEATURES,
-    first_field,
-    lacking_feature,
-    read_fields,
-)
-from taproot.offer_invoices import INVALID, PAY_FEATURES, PAY_PATHS, PAY_TERMS
-from taproot.offers import fields_of, refused_as, requires
+from taproot.lightning import bolt11
+from taproot.lightning.blinded_paths import BlindedPath, read_paths
+from taproot.lightning.invoice_amounts import with_amount
+from taproot.lightning.invoices import BLINDED_FEATURES, first_field, lacking_feature, read_fields
+from taproot.lightning.offer_invoices import INVALID, PAY_FEATURES, PAY_PATHS, PAY_TERMS
+from taproot.lightning.offers import fields_of, refused_as, requires
+from taproot.lightning.tlv import Reader
 from taproot.spend import Invoice, Network
-from taproot.tlv import Reader
 
 FINAL_DELTA = 144
 """The blocks that an HTLC for one of our invoices must have left."""

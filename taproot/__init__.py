@@ -23,9 +23,9 @@ from taproot.cosign import (
 from taproot.descriptors import branch_scripts, check_own_descriptor, descriptor_scripts, same_wallet
 from taproot.final import finish, finish_transaction
 from taproot.framing import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES
-from taproot.invoices import payee_text, read_payee
 from taproot.keys import MAX_EXPRESSION_CHARS, ExtendedKey, WalletKey
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf, leaf_hash
+from taproot.lightning.invoices import payee_text, read_payee
 from taproot.locks import Locks
 from taproot.reading import FURTHER, read_spend
 from taproot.refusals import REFUSALS, PsbtRefused

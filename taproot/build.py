@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 from msgspec import Struct
 
 from taproot.framing import read_frame
+from taproot.lightning.swap_fields import with_terms
+from taproot.lightning.swaps import lockup_of
 from taproot.reading import TAPROOT_SIGNATURES, read_document, read_spend
 from taproot.scripts import address_to_script
 from taproot.spend import MAX_MONEY_SATS, Network, OutPoint, Swap, WalletPath
-from taproot.swap_fields import with_terms
-from taproot.swaps import lockup_of
 from taproot.wallet import BRANCHES, PublicWallet
 
 if TYPE_CHECKING:

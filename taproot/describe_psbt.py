@@ -10,11 +10,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from taproot.framing import Map, read_frame
+from taproot.lightning.swap_fields import MOST_SWAPS, is_about_swap, locked_in, proven
 from taproot.locks import Locks
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.scripts import describe_script
 from taproot.spend import Network, SpendOutput, Swap, Unproven, WalletPath
-from taproot.swap_fields import MOST_SWAPS, is_about_swap, locked_in, proven
 from taproot.wallet import PublicWallet
 from taproot.weights import least_vsize
 

@@ -15,6 +15,8 @@ from msgspec import Struct
 from taproot.derivations import claimed_path, claims_wallet
 from taproot.framing import Frame, Map, read_frame
 from taproot.leaves import AFTER_IS_TIME, LEAF_VERSION, Leaf
+from taproot.lightning.swap_fields import MOST_SWAPS, TERMS, is_about_swap, locked_in, proven
+from taproot.lightning.swaps import SWAPS
 from taproot.locks import check_lock_time
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.scripts import describe_script
@@ -30,8 +32,6 @@ from taproot.spend import (
     WalletPath,
     is_lightning_payee,
 )
-from taproot.swap_fields import MOST_SWAPS, TERMS, is_about_swap, locked_in, proven
-from taproot.swaps import SWAPS
 from taproot.wallet import PublicWallet
 from taproot.weights import signed_vsizes
 

@@ -11,9 +11,9 @@ import wallycore
 
 from curve import Point, Tweak, TweakContext
 from taproot.leaves import LEAF_VERSION, Leaf, leaf_hash
+from taproot.lightning.swaps import lockup_of
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.spend import SigningTask, Spend, SpendInput, TapLeaf, WalletPath
-from taproot.swaps import lockup_of
 from taproot.tree import root_of
 from taproot.wallet import PublicWallet, output_script, tap_tweak
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from taproot.leaves import Leaf
+from taproot.lightning.swaps import lockup_of
 from taproot.spend import SIGHASH_DEFAULT, SpendInput, TapLeaf, WalletPath
-from taproot.swaps import lockup_of
 from taproot.wallet import PublicWallet
 
 _ANY = WalletPath(0, 0)

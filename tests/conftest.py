@@ -56,7 +56,7 @@ def _no_timeout_when_patient(request: pytest.FixtureRequest) -> None:
 def _keep_core_dumps() -> Iterator[None]:
     """Stop in-process commands from disabling core dumps for the rest of the test run."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("assent.cli.call.conceal_process", lambda: None)
+        patch.setattr("assent.cli.common.call.conceal_process", lambda: None)
         yield
 
 

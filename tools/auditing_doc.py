@@ -21,7 +21,10 @@ _JUDGING_FOLDERS = (
     "cluster/signer/node",
     "cluster/signer/judge",
     "taproot",
+    "taproot/lightning",
     "policy/judging",
+    "policy/judging/lightning",
+    "policy/judging/when",
     "policy/budget",
 )
 

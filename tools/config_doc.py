@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from assent._client.settings.service_config import HttpConfig, ServiceConfig
-from cluster.process.config import CONFIG_VERSION, ROLES
-from cluster.process.gateway_config import APP_PORT, GatewayConfig
+from cluster.process.settings.config import CONFIG_VERSION, ROLES
+from cluster.process.settings.gateway_config import APP_PORT, GatewayConfig
 from cluster.protocol.requests.request_store import Quota
 
 

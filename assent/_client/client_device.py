@@ -8,8 +8,8 @@ from assent._client.keeping import may_drive
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.roster.roster import ClientEntry, Roster
 from cluster.protocol.roster.serving_client import clients_called, paired_client
 

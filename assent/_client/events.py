@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
-from cluster.protocol.records.payments import PaymentOutput
+from cluster.protocol.records.client.payments import PaymentOutput
 from policy.profile.lock_words import UNKNOWN, Present
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines, total_lines
 from policy.profile.wording import counted, fee_words, place, rate, remaining, sats
@@ -170,7 +170,7 @@ class PaymentPrepared(Event, frozen=True):
                 f"signed by the recovery leaf {spend.leaf.name} ({spend.leaf.needed} of {spend.leaf.keys} keys)"
             )
         if self.payees:
-            from cluster.admin.payee_lines import PAYER, closing_lines
+            from cluster.admin.signing.payee_lines import PAYER, closing_lines
 
             lines += closing_lines(self.payees, PAYER)
         return "\n".join(lines)
@@ -178,7 +178,10 @@ class PaymentPrepared(Event, frozen=True):
 
 def payees_lines(payees: Sequence[Payment], *, lists_all: bool) -> list[str]:
     """Return each payee's amount and address, with what this device knows about it."""
-    from cluster.admin.payee_lines import PAYER, payment_lines  # imported late: only a payment needs it
+    from cluster.admin.signing.payee_lines import (  # imported late: only a payment needs it
+        PAYER,
+        payment_lines,
+    )
 
     described = [[f"pay {sats(payee.amount_sats)} to {payee.to}"] for payee in payees]
     return payment_lines(payees, described, source=PAYER, lists_all=lists_all)

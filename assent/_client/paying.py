@@ -23,7 +23,7 @@ from assent._client.payments.results.signed_elsewhere import named_elsewhere
 from assent._client.signing.closing import report_receipts
 from assent.events import Event, Level
 from cluster.errors import AlreadyPaid, ClusterError, StateError
-from cluster.protocol.records.payments import Role
+from cluster.protocol.records.client.payments import Role
 
 __all__ = [
     "PreviewRepeats",

@@ -16,7 +16,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 
 if TYPE_CHECKING:
-    from assent._client.payment_state.event_log import WalletEvent
+    from assent._client.payment_state.events.event_log import WalletEvent
 
 __all__ = ["NOT_PAID", "StoreGate", "public_text", "says_not_paid"]
 

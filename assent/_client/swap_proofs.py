@@ -12,8 +12,8 @@ from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import PsbtRefused
+from taproot.lightning.swap_fields import with_proofs
 from taproot.reading import read_document
-from taproot.swap_fields import with_proofs
 
 __all__ = ["with_swap_proofs"]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from assent._client.approver.reading import ApproverReader
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.people import as_person
 
 __all__ = ["reading"]

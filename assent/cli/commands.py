@@ -12,7 +12,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from assent.cli.command_table import COMMANDS, INTERNAL
-from assent.cli.output import Output, report_bug, report_error
+from assent.cli.common.output import Output, report_bug, report_error
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 
 __all__ = ["run"]

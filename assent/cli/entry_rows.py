@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import time
 
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from assent.events import Level
-from cluster.admin.dates import local_date
-from cluster.admin.pending import (
+from cluster.admin.control.pending import (
     AmountsProposed,
     Approvals,
     ChangeShown,
@@ -16,6 +15,7 @@ from cluster.admin.pending import (
     RemovalProposed,
     RequestShown,
 )
+from cluster.admin.dates import local_date
 from cluster.errors import one_line
 
 __all__ = ["is_ahead", "lacking_at", "payee_entry", "payee_text", "print_decision", "to_answer", "to_stop"]
@@ -72,7 +72,7 @@ def payee_text(payee: PayeeProposed) -> str:
 
 def payee_entry(payee: PayeeProposed) -> str:
     """Return a proposal to all nodes, with what the reader can do about it."""
-    from cluster.admin.late_replies import in_force_at
+    from cluster.admin.policy.late_replies import in_force_at
 
     rows = [payee_text(payee)]
     if payee.kind != "payee-removal" and (late := in_force_at(payee)):

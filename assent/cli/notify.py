@@ -28,15 +28,15 @@ from assent._device.notifications.settings import (
     destinations_of,
     remove_destination,
 )
-from assent.cli.call import Call, common
-from assent.cli.process_log import with_log_format
+from assent.cli.common.call import Call, common
+from assent.cli.common.process_log import with_log_format
 from assent.events import Event, Level
 from assent.log import Log
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.io.settings.reading import read_settings_text
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_role
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_role
 
 __all__ = ["notify", "offer_notifications"]
 

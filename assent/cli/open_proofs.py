@@ -8,11 +8,11 @@ from contextlib import contextmanager, suppress
 
 from assent._client.proofs.asking import Withdrawn, withdraw
 from assent._client.proofs.open_proofs import open_proofs, proof_with_id
-from assent.cli.call import Call
-from assent.cli.client import as_client, client_datadir
+from assent.cli.common.call import Call
+from assent.cli.common.client import as_client, client_datadir
 from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.admin.proof_shown import proof_of, proof_summary, text_rows
+from cluster.admin.signing.proof_shown import proof_of, proof_summary, text_rows
 from cluster.errors import ClusterError, UsageError
 from cluster.process.party import opened
 

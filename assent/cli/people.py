@@ -11,10 +11,10 @@ from assent._client.approver import approver
 from assent._client.approver.approver import OpenRequest, WalletFirstSeen
 from assent._client.approver.payees import list_payees
 from assent._client.signing.verdicts import Verdicts
-from assent.cli.call import Call, common, passphrase_options, person_rescue
+from assent.cli.common.call import Call, common, passphrase_options, person_rescue
+from assent.cli.common.output import Output, words_table
+from assent.cli.common.prompts import after_approval
 from assent.cli.entry_rows import payee_entry
-from assent.cli.output import Output, words_table
-from assent.cli.prompts import after_approval
 from assent.cli.request_rows import (
     AFTER_PROOF,
     after_rejection,
@@ -25,12 +25,12 @@ from assent.cli.request_rows import (
     with_levels,
 )
 from assent.events import Event, Level
-from cluster.admin.app_views import channel_payment_of
 from cluster.admin.dates import local_date
-from cluster.admin.proof_shown import proof_lines, proof_warnings
-from cluster.admin.request_details import payment_progress, payments_at_approver, requester_says
+from cluster.admin.signing.proof_shown import proof_lines, proof_warnings
+from cluster.admin.signing.request_details import payment_progress, payments_at_approver, requester_says
+from cluster.admin.status.app_views import channel_payment_of
+from cluster.devices.approver.person_requests import RequestView
 from cluster.devices.client_views import ENDED
-from cluster.devices.person_requests import RequestView
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.match_words import request_words

@@ -13,12 +13,12 @@ from assent._client.signing.awaited_words import (
     still_condition,
     still_text,
 )
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from assent.events import Level
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.control.pending import ApprovalEnds, Approvals, ProofShown, RequesterSays, RequestShown
 from cluster.admin.dates import local_date
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.payee_lines import claim_line, closing_lines, is_warning, payment_lines
-from cluster.admin.pending import ApprovalEnds, Approvals, ProofShown, RequesterSays, RequestShown
+from cluster.admin.signing.payee_lines import claim_line, closing_lines, is_warning, payment_lines
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.payees.shown import Payment

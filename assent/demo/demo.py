@@ -15,7 +15,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from assent.demo.narration import Narration
 from assent.demo.regtest import RegtestChain
 from chain.source import ChainTx
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.protocol.keys.sealed import MINIMUM_COST
 from taproot import Coin, Network, OutPoint, Payment, PublicWallet, WalletPath, address_to_script, build_psbt

@@ -19,7 +19,7 @@ from assent.demo.demo import CHAIN_AGE_S, FEE_RATE, KDF_MEMORY_MIB, PROFILES
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster, free_port
 from assent.demo.narration import Narration
 from assent.demo.regtest import COINBASE_MATURITY, RegtestChain
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import ChainError, ClusterError
 from taproot import Network, address_to_script
 

@@ -24,7 +24,7 @@ from msgspec import to_builtins
 from assent._device.directory.roster import accept_roster
 from assent._device.processes.program import program
 from assent.node import Node
-from cluster.admin.pending import CopyAwaited, Matter, WalletProposed
+from cluster.admin.control.pending import CopyAwaited, Matter, WalletProposed
 from cluster.errors import ClusterError, StateError, error_of
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call

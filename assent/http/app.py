@@ -30,8 +30,8 @@ from assent.http.limits import RateLimit
 from assent.http.routes import JSON, ROUTES, Route
 from assent.http.store_waits import confirmed, hold_error, hold_reply
 from cluster.errors import AuthenticationError, Refused, UsageError
-from cluster.protocol.records.tokens import Scope as TokenScope
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import Scope as TokenScope
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["create_app"]
 

@@ -8,14 +8,14 @@ from msgspec import Meta, Struct
 
 from assent._client.channels.invoices.invoices import OwnInvoice
 from assent._client.channels.loop_out.results import LoopOut
-from assent._client.payment_state.event_log import WalletEvent
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.events.event_log import WalletEvent
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.programs.accepting import MAX_PAYEES
 from assent._client.payments.results.results import Outcome, PaymentInfo
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from cluster.protocol.records.payments import MAX_KEY_CHARS, MAX_NAME_CHARS
-from cluster.protocol.requests.channel_results import Channel, ChannelWallet, ChannelWarning
-from cluster.protocol.requests.wallet_results import Balance, Utxo
+from cluster.protocol.records.client.payments import MAX_KEY_CHARS, MAX_NAME_CHARS
+from cluster.protocol.requests.service.channel_results import Channel, ChannelWallet, ChannelWarning
+from cluster.protocol.requests.service.wallet_results import Balance, Utxo
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = [

@@ -7,8 +7,8 @@ from assent.http.sharing import Shared
 from assent.http.threads import WorkThread
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.tokens import TokenRecord
-from cluster.protocol.requests.channel_results import ChannelWallet
+from cluster.protocol.records.client.tokens import TokenRecord
+from cluster.protocol.requests.service.channel_results import ChannelWallet
 
 __all__ = ["ChannelReader"]
 

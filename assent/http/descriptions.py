@@ -49,7 +49,7 @@ PUBLIC_NAMES = {
     "WalletEntry": "Wallet",
     "WalletEvent": "Event",
     "assent._device.monitoring.readings.Role": "ProcessRole",
-    "cluster.protocol.records.payment_terms.Role": "AttemptRole",
+    "cluster.protocol.records.client.payment_terms.Role": "AttemptRole",
 }
 """The schemas whose name in the document differs from that of their class. Generated clients depend on these."""
 
@@ -428,6 +428,6 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
     **CHANNEL_SCHEMAS,
     "WalletList": {"": "The wallets that a token may use.", "wallets": "The wallets."},
     "assent._device.monitoring.readings.Role": {"": "One of a device's processes."},
-    "cluster.protocol.records.payment_terms.Role": {"": "What a transaction of a payment is for."},
+    "cluster.protocol.records.client.payment_terms.Role": {"": "What a transaction of a payment is for."},
 }
 """By the name of each class: the text of its schema under "", and those of its fields."""

@@ -11,7 +11,7 @@ from assent.events import Progress
 from assent.http.threads import busy
 from assent.http.wallets import WalletThread
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["Exporter"]
 

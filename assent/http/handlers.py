@@ -20,8 +20,8 @@ from assent._client.books import holdings
 from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoice, find_invoice, list_invoices
 from assent._client.channels.loop_out.results import list_loop_outs
 from assent._client.channels.overview import channel_with_id
-from assent._client.payment_state.event_log import EventLog
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.events.event_log import EventLog
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.commands.dry_run import Preview, preview_plan
 from assent._client.payments.fees import Fee
 from assent._client.payments.planning.replacing import ReplacementPlanner
@@ -56,8 +56,8 @@ from cluster.errors import ChainError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.payments import Origin, Role
-from cluster.protocol.records.tokens import Scope, TokenRecord
+from cluster.protocol.records.client.payments import Origin, Role
+from cluster.protocol.records.client.tokens import Scope, TokenRecord
 from cluster.protocol.wallets.channel_wallet import TRUSTED
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from assent.http.orders import invoice_order, payment_order
 from assent.http.threads import busy, in_time, settle
 from assent.http.wallets import WalletThread
 from cluster.errors import ClusterError
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["Intake"]
 

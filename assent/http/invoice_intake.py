@@ -17,7 +17,7 @@ from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import InvoiceReply
 from assent.http.wallets import WalletThread
 from cluster.errors import Refused, UsageError
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["InvoiceIntake"]
 

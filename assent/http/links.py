@@ -9,7 +9,7 @@ from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, PaymentRequest, PreviewRequest
 from assent.http.client_access import ClientAccess, party_of
 from assent.http.orders import invoice_order, payment_order
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 from taproot.uri import is_link
 
 __all__ = ["check_link", "has_link", "names_link", "unused_parts"]

@@ -12,8 +12,8 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import LoopOutRequest
 from cluster.errors import ConfigError, Refused, UsageError
-from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.payments import Origin, PaymentKind
+from cluster.protocol.records.client.tokens import TokenRecord
 
 if TYPE_CHECKING:
     from assent._client.settings.loop_out_config import LoopOutConfig

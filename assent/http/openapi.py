@@ -10,7 +10,7 @@ import msgspec
 from assent.http.bodies import ChannelId, ErrorReply, Nothing, PaymentHash, PaymentId
 from assent.http.descriptions import ERRORS, EXAMPLES, INTRODUCTION, PUBLIC_NAMES, SCHEMAS
 from assent.http.routes import JSON, ROUTES, Route
-from cluster.protocol.requests import payment_results, wallet_results
+from cluster.protocol.requests.service import payment_results, wallet_results
 
 __all__ = ["openapi_document"]
 

@@ -17,8 +17,8 @@ from assent._client.payments.order import Intending, Order
 from assent._client.syncing.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
 from cluster.errors import UsageError
-from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.payments import Origin, PaymentKind
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["fee_of", "intending_of", "invoice_order", "keyed_order", "payment_order", "preview_order"]
 

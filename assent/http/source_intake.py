@@ -21,7 +21,7 @@ from assent.http.sharing import Shared
 from assent.http.threads import busy, in_own_thread
 from cluster.errors import ClusterError, StateError
 from cluster.protocol.inputs.sources import read_source
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 
 if TYPE_CHECKING:
     from assent._client.channels.offer_replies import OfferDesk

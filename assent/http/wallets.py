@@ -15,7 +15,7 @@ from assent.http.threads import WorkThread
 from cluster.errors import ConfigError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 from policy.profile.wording import shown
 
 __all__ = ["WalletThread"]

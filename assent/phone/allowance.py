@@ -11,7 +11,7 @@ from threading import Lock
 
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused
-from cluster.protocol.records.payments import AttemptRecord
+from cluster.protocol.records.client.payments import AttemptRecord
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 
 __all__ = ["Allowance"]

@@ -9,7 +9,7 @@ from assent._client.books.pages import BooksPages
 from assent._client.syncing.state import SyncedWallet
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
+from cluster.protocol.requests.service.books_payloads import BooksPart, GetBooks
 
 __all__ = ["BooksParts"]
 

@@ -14,8 +14,12 @@ from assent.phone.reports import short
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS, ChannelsShown, ChannelWalletShown
-from cluster.protocol.requests.channel_results import ChannelPhase, ChannelWallet, ChannelWarning
+from cluster.protocol.requests.service.channel_payloads import (
+    MAX_CHANNEL_WALLETS,
+    ChannelsShown,
+    ChannelWalletShown,
+)
+from cluster.protocol.requests.service.channel_results import ChannelPhase, ChannelWallet, ChannelWarning
 
 __all__ = ["channels_shown", "unanswered"]
 

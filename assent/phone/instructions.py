@@ -12,7 +12,7 @@ from msgspec import structs
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
 from assent._client.parsing.payees import Payee as ParsedPayee
-from assent._client.payment_state.model import OPEN, fingerprint
+from assent._client.payment_state.rules.model import OPEN, fingerprint
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.other_half import check_invoice_half, check_keeps_way
@@ -35,8 +35,8 @@ from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.protocol.inputs.destinations import read_destination
 from cluster.protocol.inputs.sources import linked_source, names_source, read_source
-from cluster.protocol.records.payments import Origin, PaymentKind, Role
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.records.client.payments import Origin, PaymentKind, Role
+from cluster.protocol.requests.service.wallet_payloads import (
     MAX_LABELS,
     Accepted,
     ConfirmDraft,
@@ -51,7 +51,7 @@ from cluster.protocol.requests.wallet_payloads import (
 )
 from policy.profile.wording import sats
 from taproot import least_sats
-from taproot.invoices import is_lightning
+from taproot.lightning.invoices import is_lightning
 
 __all__ = ["MAX_OPEN", "DeviceInstructions", "DraftRows", "is_cancellation"]
 

@@ -42,12 +42,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.requests import invoice_payloads as payloads
-from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
-from cluster.protocol.requests.payment_results import PayeeTexts
+from cluster.protocol.records.client.payments import Origin, PaymentKind
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
-from cluster.protocol.requests.wallet_payloads import Failed, Payload
+from cluster.protocol.requests.service import invoice_payloads as payloads
+from cluster.protocol.requests.service.channel_payloads import MAX_CHANNEL_WALLETS
+from cluster.protocol.requests.service.payment_results import PayeeTexts
+from cluster.protocol.requests.service.wallet_payloads import Failed, Payload
 
 __all__ = [
     "DeviceLightning",

@@ -10,8 +10,8 @@ from assent._client.addresses.payee_names import learn_from_own_node
 from assent._client.books import holdings
 from assent._client.syncing.state import SyncedWallet
 from assent.phone.reports import short
-from cluster.protocol.requests.bounds import MAX_LISTED
-from cluster.protocol.requests.list_payloads import (
+from cluster.protocol.requests.service.bounds import MAX_LISTED
+from cluster.protocol.requests.service.list_payloads import (
     COINS_PER_PAGE,
     CoinsShown,
     GetCoins,

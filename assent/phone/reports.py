@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from assent._client.books import holdings
 from assent._client.lightning.offers import lockup_notes
-from assent._client.payment_state.model import HOLDING, Status
+from assent._client.payment_state.rules.model import HOLDING, Status
 from assent._client.payments.commands.payment_search import look_for_payments
 from assent._client.payments.repeats.other_clients import glance_at_own_node
 from assent._client.payments.repeats.repeats import find_named
@@ -25,14 +25,14 @@ from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.protocol.records.client.payments import Origin, PaymentRecord
 from cluster.protocol.records.journal import FinalRecord
-from cluster.protocol.records.payments import Origin, PaymentRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.bounds import MAX_LISTED, MAX_LONG_CHARS, MAX_SHORT_CHARS
-from cluster.protocol.requests.payment_results import NodeVerdict, PaymentInfo
-from cluster.protocol.requests.phone_requests import MAX_HISTORY
-from cluster.protocol.requests.wallet_payloads import Failed
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.bounds import MAX_LISTED, MAX_LONG_CHARS, MAX_SHORT_CHARS
+from cluster.protocol.requests.service.payment_results import NodeVerdict, PaymentInfo
+from cluster.protocol.requests.service.phone_requests import MAX_HISTORY
+from cluster.protocol.requests.service.wallet_payloads import Failed
 
 __all__ = [
     "HERE",

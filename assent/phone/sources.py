@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from assent._client.channels.payments.choosing import Via
 from assent._client.channels.payments.sources import source_bill, sourced_order, with_fetched
-from assent._client.payment_state.sources import was_payee_name
+from assent._client.payment_state.database.sources import was_payee_name
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.following import synced_earlier
 from assent._client.payments.order import Order
@@ -15,10 +15,10 @@ from assent._client.payments.repeats.bills import Match
 from assent._client.syncing.state import SyncedWallet
 from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
 from cluster.protocol.inputs.sources import Source, read_source
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.invoice_payloads import EqualPayment, PaySource, QuoteSource
-from cluster.protocol.requests.payment_results import PayeeTexts
-from taproot.invoices import read_invoice
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.invoice_payloads import EqualPayment, PaySource, QuoteSource
+from cluster.protocol.requests.service.payment_results import PayeeTexts
+from taproot.lightning.invoices import read_invoice
 
 __all__ = ["check_not_a_name", "confirmed_order", "fetched_order"]
 

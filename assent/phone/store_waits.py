@@ -9,15 +9,15 @@ from msgspec.structs import replace
 from assent._client.keeping import NotKept
 from assent._client.payments.results.confirming import unconfirmed
 from assent._client.store_gate import NOT_PAID, StoreGate
-from cluster.protocol.records.payment_terms import PaymentCondition, Status
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
-from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
-from cluster.protocol.requests.channel_payloads import GetChannels
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
-from cluster.protocol.requests.list_payloads import ListWish
-from cluster.protocol.requests.payment_results import PaymentInfo, PaymentResult
-from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.records.client.payment_terms import PaymentCondition, Status
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.alarm_payloads import GetNodeAlarms
+from cluster.protocol.requests.service.books_payloads import BooksPart, GetBooks
+from cluster.protocol.requests.service.channel_payloads import GetChannels
+from cluster.protocol.requests.service.invoice_payloads import ChannelPaymentShown, OwnInvoiceShown
+from cluster.protocol.requests.service.list_payloads import ListWish
+from cluster.protocol.requests.service.payment_results import PaymentInfo, PaymentResult
+from cluster.protocol.requests.service.phone_requests import Result, Wish
 
 __all__ = ["held_answer"]
 

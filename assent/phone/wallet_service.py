@@ -32,11 +32,11 @@ from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.alarm_payloads import MAX_ALARMS, GetNodeAlarms, NodeAlarm, NodeAlarms
-from cluster.protocol.requests.books_payloads import GetBooks
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.protocol.requests.invoice_payloads import (
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.alarm_payloads import MAX_ALARMS, GetNodeAlarms, NodeAlarm, NodeAlarms
+from cluster.protocol.requests.service.books_payloads import GetBooks
+from cluster.protocol.requests.service.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.service.invoice_payloads import (
     CancelInvoice,
     GetLightning,
     InvoiceWishes,
@@ -46,8 +46,8 @@ from cluster.protocol.requests.invoice_payloads import (
     QuoteInvoice,
     QuoteSource,
 )
-from cluster.protocol.requests.list_payloads import ListWish
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service.list_payloads import ListWish
+from cluster.protocol.requests.service.phone_requests import (
     PhoneRequest,
     Result,
     Wish,

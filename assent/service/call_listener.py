@@ -32,9 +32,9 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import NodeEndpoint, NodeLinks
 from cluster.process.clock import system_clock
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened, own_identity_beside
 from cluster.process.service_replies import reply_of
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.messages.wallet_relay import ServiceOffer

@@ -11,31 +11,31 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from assent._client.channels.accounting.forwards import ForwardWatch
+from assent._client.channels.accounting.history import HistoryUpkeep
+from assent._client.channels.accounting.movements import MovementWatch
 from assent._client.channels.capacity import CapacityWatch
-from assent._client.channels.forwards import ForwardWatch
-from assent._client.channels.health import free_coins_sats, health_of, without_host
-from assent._client.channels.history import HistoryUpkeep
 from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.loop_out.proving import Prover
 from assent._client.channels.loop_out.recovering import LoopSearch
-from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.payments.driver import PaymentDriver
 from assent._client.channels.receivable import theft_warning
 from assent._client.channels.sales import configured_sales
-from assent._client.channels.unexplained import UnexplainedWatch
+from assent._client.channels.status.health import free_coins_sats, health_of, without_host
+from assent._client.channels.status.unexplained import UnexplainedWatch
 from assent._client.datadir.file_watch import FileWatch
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.stamps import file_id, file_stamp, log_stamp
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
 from assent.service.events import ChannelsChecked, ChannelsFollowed
 from assent.service.suspended import SuspendedDevices
-from cluster.admin.channel_replies import ChannelHealth
-from cluster.features.channels.protocol.requests import Status
+from cluster.admin.control.channel_replies import ChannelHealth
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys

@@ -33,8 +33,8 @@ from cluster.protocol.inputs.sources import names_source
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.lanes import is_reserve
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.invoice_payloads import QuoteSource
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service.invoice_payloads import QuoteSource
+from cluster.protocol.requests.service.phone_requests import (
     Wish,
     addressee_of,
     needs_owner,
@@ -43,7 +43,7 @@ from cluster.protocol.requests.phone_requests import (
     read_phone_request,
     write_result,
 )
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, GetLane
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, GetLane
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
@@ -121,7 +121,9 @@ class DeviceRequests:
         The dashboard and the commands on this device ask about channels here, because they keep no keys for a host.
         """
         if request.get("do") == "channel-list":
-            from assent._client.channels.showing import answer_listing  # imported late: it loads channel code
+            from assent._client.channels.status.showing import (
+                answer_listing,  # imported late: it loads channel code
+            )
 
             return self._queue(lambda: answer_listing(self._datadir, self._keys, str(request.get("wallet"))))
         if request.get("do") == "channel-wallets":

@@ -108,7 +108,7 @@ def _tidying(client: ClientSession, wallet: SyncedWallet) -> Callable[[], None]:
     """Return what cancels the channel of each newly stopped funding. For any other wallet it does nothing."""
     if not is_channel_wallet(wallet.known.wallet.charter):
         return lambda: None
-    from assent._client.channels.cancelling import tidying
+    from assent._client.channels.opening.cancelling import tidying
 
     return tidying(client, wallet)
 

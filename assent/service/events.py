@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent.events import Event, Level
-from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
+from cluster.admin.control.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["ChainChecked", "StatusChanged", "WalletCompleted"]
 

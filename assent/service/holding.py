@@ -8,7 +8,7 @@ from contextlib import suppress
 from assent._client.datadir.held_programs import Hold, HoldReason, hold_of
 from assent._client.hold.review import held_payments
 from assent._client.payment_state.loop_outs import open_loops
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.swaps import has_unfinished_swaps
 from assent._client.payments.commands.missed_requests import ask_for_missed
 from assent._client.requests.activity import TimedQuestion

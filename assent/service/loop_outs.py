@@ -28,8 +28,8 @@ from cluster.errors import ConfigError, Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.channel_results import Channel, ChannelPhase
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.channel_results import Channel, ChannelPhase
 
 __all__ = ["is_short", "keep_receivable", "may_follow", "start_if_due"]
 

@@ -12,7 +12,7 @@ from assent._client.retrying import ServiceTrouble
 from assent._client.session import ClientSession
 from assent.events import Progress
 from assent.node import Node
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
 from cluster.errors import AuthenticationError, PeerError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at

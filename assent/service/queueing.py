@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.batches import BatchLimit, form_batches, is_batch_due
 from assent._client.payments.programs.queued import draft_next, next_to_draft

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from assent._client.channels.capacity import CapacityWatch
-from assent._client.channels.health import receiver_health
 from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.offer_replies import OfferDesk
 from assent._client.channels.receivable import theft_warning
 from assent._client.channels.sales import configured_sales
-from assent._client.payment_state.reporting import Reporter
+from assent._client.channels.status.health import receiver_health
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.service.events import ChannelsChecked
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.clients.requests import Status
 
 __all__ = ["ReceiverWorker"]
 

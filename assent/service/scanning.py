@@ -22,9 +22,9 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.sync import follow
-from cluster.process.config import read_config
 from cluster.process.control_socket import Request
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.wallets.wallet import Wallet
 from taproot.wallet import RECEIVE
 

@@ -17,7 +17,7 @@ from assent.service.events import (
     HoldChecked,
     LoopOutsChecked,
 )
-from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
+from cluster.admin.control.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["StatusBoard"]
 

@@ -9,7 +9,7 @@ from assent._client.datadir.store_use import pin_store
 from assent._client.keeping import uses_store
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["StoreWatch"]
 

@@ -8,15 +8,15 @@ from __future__ import annotations
 import time
 
 from assent._client.members.roster_stores import barred_parties, node_beside
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.retrying import Retry, ServiceTrouble
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError
 from cluster.process.control_socket import process_at
-from cluster.protocol.records.payments import Origin, StopReason, StopRecord
+from cluster.protocol.records.client.payments import Origin, StopReason, StopRecord
 
 __all__ = ["SuspendedDevices"]
 

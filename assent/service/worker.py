@@ -12,8 +12,8 @@ from assent._client.datadir.stamps import log_stamp
 from assent._client.lightning.refund import request_due_refunds
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.loop_outs import all_loops, open_loops
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, Payment, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import HOLDING, Payment, Status
 from assent._client.payment_state.swaps import has_unfinished_swaps
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority

@@ -10,7 +10,7 @@ from msgspec import Meta
 from assent._client.books.export import Period, period_of
 from assent.ui.entries import Direction
 from cluster.errors import UsageError
-from cluster.features.phone.device.wallet_acts import (
+from cluster.features.phone.device.wallet.wallet_acts import (
     AboutWallet,
     Count,
     Days,
@@ -20,7 +20,7 @@ from cluster.features.phone.device.wallet_acts import (
     Short,
     WalletAct,
 )
-from cluster.protocol.requests.wallet_payloads import Blocks
+from cluster.protocol.requests.service.wallet_payloads import Blocks
 from policy.profile.wording import read_day
 
 

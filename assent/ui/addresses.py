@@ -11,13 +11,13 @@ from assent.ui.node_seat import NodeSeat
 from assent.ui.own_service import OwnService
 from assent.ui.seats import Facts, not_allowed
 from assent.ui.services import Service, ask
+from cluster.admin.control.requests import GetAddress
 from cluster.admin.payment_links import payment_link
-from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError
-from cluster.features.phone.device.wallet_acts import PaymentLink
+from cluster.features.phone.device.wallet.wallet_acts import PaymentLink
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.thefts import deposit_warning
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.wallet_payloads import (
     AddressTaken,
     GetToken,
     LabelAddress,

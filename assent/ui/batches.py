@@ -12,12 +12,12 @@ from assent._client.parsing.payees import Payee, uploaded_payees
 from assent._client.signing.forbidden import name_row
 from assent.ui.acts import Batch
 from assent.ui.seats import Facts
-from cluster.admin.draft_needs import ForbiddenOutput
+from cluster.admin.control.draft_needs import ForbiddenOutput
 from cluster.errors import Refused
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.forms import at_field
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.draft_checks import check_payees
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.draft_checks import check_payees
 from policy.profile.wording import sats, shown
 from taproot import Network, Payment, Spend, SpendOutput, script_to_address
 

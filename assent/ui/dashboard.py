@@ -33,15 +33,15 @@ from assent.ui.proposing import Proposing
 from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
 from assent.ui.services import NodeRelay, Service
 from assent.ui.treasurer import Treasurer
-from cluster.admin.requests import GetAddress
+from cluster.admin.control.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
-from cluster.features.phone.device import wallet_acts
-from cluster.features.phone.device.payment_facts import stages
 from cluster.features.phone.device.policy_facts import policy_facts
+from cluster.features.phone.device.wallet import wallet_acts
+from cluster.features.phone.device.wallet.payment_facts import stages
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.inputs.forms import error_reply
 from cluster.protocol.wallets.channel_wallet import meant
 

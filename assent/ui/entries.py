@@ -12,7 +12,7 @@ from assent._client.books.export import Period
 from assent._client.books.rows import Row, RowKind
 from cluster.errors import PeerError
 from cluster.protocol.inputs.text import name_key
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 
 __all__ = [
     "MAX_BOOKS_BYTES",

@@ -25,8 +25,8 @@ from assent.ui.services import Service, ask
 from assent.ui.timeline import Timeline
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
-from cluster.protocol.requests.payment_stages import Stage
+from cluster.protocol.requests.service.books_payloads import BooksPart, GetBooks
+from cluster.protocol.requests.service.payment_stages import Stage
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["History"]

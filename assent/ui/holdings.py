@@ -17,25 +17,21 @@ from assent.phone.reports import HERE
 from assent.ui.notes import Notes
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
-from cluster.admin.overruled import reported
-from cluster.admin.refusals import OwnView
+from cluster.admin.control.refusals import OwnView
+from cluster.admin.signing.overruled import reported
 from cluster.errors import ClusterError
-from cluster.features.phone.device.first_device import OverviewRecord
-from cluster.features.phone.device.known_channels import KnownChannels
-from cluster.features.phone.device.own_payments import OwnPayments
-from cluster.features.phone.device.payment_facts import (
-    named_payment,
-    overview_facts,
-    payment_details,
-)
-from cluster.features.phone.device.stored_alarms import StoredAlarms
+from cluster.features.phone.device.wallet.first_device import OverviewRecord
+from cluster.features.phone.device.wallet.known_channels import KnownChannels
+from cluster.features.phone.device.wallet.own_payments import OwnPayments
+from cluster.features.phone.device.wallet.payment_facts import named_payment, overview_facts, payment_details
+from cluster.features.phone.device.wallet.stored_alarms import StoredAlarms
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
-from cluster.protocol.requests.payment_results import PaymentInfo
-from cluster.protocol.requests.phone_requests import MAX_HISTORY
-from cluster.protocol.requests.received import checked_coin
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.service.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
+from cluster.protocol.requests.service.payment_results import PaymentInfo
+from cluster.protocol.requests.service.phone_requests import MAX_HISTORY
+from cluster.protocol.requests.service.received import checked_coin
+from cluster.protocol.requests.service.wallet_payloads import (
     GetOverview,
     GetPayments,
     GetPrice,
@@ -44,7 +40,7 @@ from cluster.protocol.requests.wallet_payloads import (
     PriceQuote,
     PriceShown,
 )
-from cluster.protocol.requests.wallet_results import HistoryEntry
+from cluster.protocol.requests.service.wallet_results import HistoryEntry
 from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["Holdings"]

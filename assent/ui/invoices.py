@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Facts
 from assent.ui.services import Service
-from cluster.features.phone.device.invoices import InvoiceActs
-from cluster.features.phone.device.wallet_acts import AboutInvoices
-from cluster.protocol.requests.phone_requests import Result, Wish, expect
+from cluster.features.phone.device.wallet.invoices import InvoiceActs
+from cluster.features.phone.device.wallet.wallet_acts import AboutInvoices
+from cluster.protocol.requests.service.phone_requests import Result, Wish, expect
 
 __all__ = ["Invoices"]
 

@@ -17,10 +17,10 @@ from assent._device.members.reviewing import (
 )
 from assent._device.members.voters import NodeVoter, Voter
 from assent.ui.seats import Facts
-from cluster.admin.member_edits import suspended_by
-from cluster.admin.member_requests import AnswerMembers
-from cluster.admin.member_reviews import ChangeReview, review_of
-from cluster.admin.request_fields import id_of
+from cluster.admin.control.member_edits import suspended_by
+from cluster.admin.control.member_requests import AnswerMembers
+from cluster.admin.control.request_fields import id_of
+from cluster.admin.members.member_reviews import ChangeReview, review_of
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError
 from cluster.process.device_connection import now
 from cluster.protocol.members.roster_store import Change, RosterStore

@@ -20,16 +20,16 @@ from assent.node import Node
 from assent.ui.member_changes import VERBS, MemberChanges
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Condition, DeviceShown, Facts, not_allowed
-from cluster.admin import requests
-from cluster.admin.draft_verbs import FindPsbt
-from cluster.admin.limit_replies import PolicyReview
-from cluster.admin.limit_verbs import EditLimits, GetLimits, ReviewPolicy
-from cluster.admin.member_requests import ListMembers
-from cluster.admin.payee_requests import FindPayee, ListPayees, ProposeAmounts, RemovePayee
-from cluster.admin.pending import Approvals, CopyAwaited, RequestShown
-from cluster.admin.policies import texts_in
-from cluster.admin.refusals import ListRefusals, OwnView
-from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
+from cluster.admin.control import requests
+from cluster.admin.control.limit_replies import PolicyReview
+from cluster.admin.control.member_requests import ListMembers
+from cluster.admin.control.payee_requests import FindPayee, ListPayees, ProposeAmounts, RemovePayee
+from cluster.admin.control.pending import Approvals, CopyAwaited, RequestShown
+from cluster.admin.control.refusals import ListRefusals, OwnView
+from cluster.admin.control.status_replies import CoordinatorStatus, NodeStatus
+from cluster.admin.policy.limit_verbs import EditLimits, GetLimits, ReviewPolicy
+from cluster.admin.policy.policies import texts_in
+from cluster.admin.signing.draft_verbs import FindPsbt
 from cluster.errors import AuthenticationError, ClusterError, StateError
 from cluster.features.phone.device.chosen_files import review_files
 from cluster.process.device_connection import now

@@ -19,7 +19,7 @@ from assent._client.datadir.wallets import shown_wallet
 from assent._client.keeping import NotKept, keep_all, kept_client
 from assent._client.payees.forgetting import forget_payee
 from assent._client.payees.knowing import payees_of_subject
-from assent._client.payment_state.model import LONG_LIFE_MS
+from assent._client.payment_state.rules.model import LONG_LIFE_MS
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.driving.waiting import has_service
@@ -40,20 +40,20 @@ from assent.phone.reports import HERE
 from assent.phone.store_waits import held_answer
 from assent.phone.tokens import MAX_TOKENS
 from assent.ui.passphrase import Owner
-from cluster.devices.activity import ListedRequest
+from cluster.devices.queries.activity import ListedRequest
 from cluster.errors import ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.payees.shown import Payment
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.books_payloads import GetBooks
-from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted, SourceQuoted
-from cluster.protocol.requests.list_payloads import GetCoins, GetNames
-from cluster.protocol.requests.payment_results import PayeeTexts
-from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.books_payloads import GetBooks
+from cluster.protocol.requests.service.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.service.invoice_payloads import InvoiceWishes, PayQuoted, SourceQuoted
+from cluster.protocol.requests.service.list_payloads import GetCoins, GetNames
+from cluster.protocol.requests.service.payment_results import PayeeTexts
+from cluster.protocol.requests.service.phone_requests import Result, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, script_to_address

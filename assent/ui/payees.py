@@ -13,18 +13,18 @@ from assent.ui.notes import Notes
 from assent.ui.own_service import OwnService
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
-from cluster.admin.draft_verbs import GetPayee, PayeeKnown
+from cluster.admin.signing.draft_verbs import GetPayee, PayeeKnown
 from cluster.errors import ClusterError, UsageError
-from cluster.features.phone.device.own_payments import OwnPayments
-from cluster.features.phone.device.typed import Typed
-from cluster.features.phone.device.wallet_acts import Form, ReadPayee
+from cluster.features.phone.device.wallet.own_payments import OwnPayments
+from cluster.features.phone.device.wallet.typed import Typed
+from cluster.features.phone.device.wallet.wallet_acts import Form, ReadPayee
 from cluster.protocol.inputs.destinations import looks_like_payee, payee_name
 from cluster.protocol.inputs.forms import at_field, form_sats, without_marks
 from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.inputs.names import check_unlike, may_be_label
 from cluster.protocol.inputs.text import name_key
-from cluster.protocol.records.payments import MAX_NAME_CHARS
-from cluster.protocol.requests.list_payloads import GetNames, NamesShown
+from cluster.protocol.records.client.payments import MAX_NAME_CHARS
+from cluster.protocol.requests.service.list_payloads import GetNames, NamesShown
 from policy.profile.named_wallets import WALLET
 from taproot import address_to_script, script_to_address
 from taproot.uri import is_link

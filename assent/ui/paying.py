@@ -23,16 +23,16 @@ from assent.ui.passphrase import Owner
 from assent.ui.payees import Payees
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
-from cluster.admin.draft_needs import DraftWeighed, WeighDraft
-from cluster.admin.draft_verbs import CheckCancel
+from cluster.admin.control.draft_needs import DraftWeighed, WeighDraft
+from cluster.admin.signing.draft_verbs import CheckCancel
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
-from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
+from cluster.features.phone.device.wallet.drafts import Drafts, Shown, outline, repeat_facts
 from cluster.protocol.inputs.forms import form_rate, form_text
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.payees.shown import Payment
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.phone_requests import Result, Wish, expect
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.phone_requests import Result, Wish, expect
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.named_wallets import WALLET

@@ -8,7 +8,7 @@ from msgspec import convert
 
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Facts, Seat, not_allowed
-from cluster.admin.pending import ProofShown
+from cluster.admin.control.pending import ProofShown
 
 __all__ = ["approve_proofs"]
 

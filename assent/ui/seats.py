@@ -16,7 +16,7 @@ from assent._client.session import ClientSession
 from assent._client.status.cluster_status import NodeReport, cluster_status
 from assent.events import ignore
 from assent.ui.passphrase import Owner
-from cluster.admin.refusals import OwnView
+from cluster.admin.control.refusals import OwnView
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir

@@ -8,7 +8,7 @@ from typing import Protocol
 from assent._client.relayed.connection import OwnerProof, ServiceConnection
 from assent.ui.passphrase import Owner
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.requests.phone_requests import Result, Wish, expect
+from cluster.protocol.requests.service.phone_requests import Result, Wish, expect
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["NodeRelay", "Service", "ask"]

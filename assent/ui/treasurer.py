@@ -25,27 +25,27 @@ from assent.ui.member_changes import VERBS, MemberChanges
 from assent.ui.notes import Notes
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Condition, Facts, devices_of, not_allowed
-from cluster.admin import requests
-from cluster.admin.answered import Answered
+from cluster.admin.control import requests
+from cluster.admin.control.payee_requests import RemovePayee
+from cluster.admin.control.refusals import OwnView
 from cluster.admin.facts import called
-from cluster.admin.member_views import members_shown
-from cluster.admin.node_policies import NodePolicies
-from cluster.admin.overruled import own_view
-from cluster.admin.payee_requests import RemovePayee
-from cluster.admin.refusals import OwnView
-from cluster.admin.request_details import approvals_at_approver
-from cluster.devices.person_requests import RequestView
-from cluster.devices.service_call import ServiceCall
+from cluster.admin.members.member_views import members_shown
+from cluster.admin.policy.node_policies import NodePolicies
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.overruled import own_view
+from cluster.admin.signing.request_details import approvals_at_approver
+from cluster.devices.approver.person_requests import RequestView
+from cluster.devices.queries.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.features.pairing.process.carrier import carry
-from cluster.features.phone.device.own_freezes import OwnFreezes
-from cluster.features.phone.device.person_proposals import propose, reply_to_proposal
-from cluster.features.phone.device.person_views import ApproverViews
+from cluster.features.phone.device.approver.own_freezes import OwnFreezes
+from cluster.features.phone.device.approver.person_proposals import propose, reply_to_proposal
+from cluster.features.phone.device.approver.person_views import ApproverViews
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
 from cluster.protocol.records.log import Record
-from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.requests.service.phone_requests import Result, Wish
 from cluster.protocol.roster.roster import match_words
 from cluster.protocol.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS

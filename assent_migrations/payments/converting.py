@@ -6,13 +6,12 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from assent._client.payment_state.model import FINAL_DEPTH, SWEEPING, fingerprint, life_ms
+from assent._client.payment_state.rules.model import FINAL_DEPTH, SWEEPING, fingerprint, life_ms
 from assent_migrations.payments.rows import LOST, NEVER_SENT, STATES
 from assent_migrations.payments.sources import OldTx, Sources
 from cluster.errors import one_line
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.payments import (
     MAX_NAME_CHARS,
     AttemptRecord,
     Origin,
@@ -24,6 +23,7 @@ from cluster.protocol.records.payments import (
     StopReason,
     StopRecord,
 )
+from cluster.protocol.records.log import Body
 from curve import tagged_hash
 from taproot import CHANGE
 

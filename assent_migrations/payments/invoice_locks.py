@@ -8,7 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.protocol.records.payments import InvoiceRecord
+from cluster.protocol.records.client.payments import InvoiceRecord
 from frost.locks import LOCK_SIZE
 
 __all__ = ["record_locks"]

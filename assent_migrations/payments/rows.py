@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.payments import PaymentKind, PaymentOutput
+from cluster.protocol.records.client.payments import PaymentKind, PaymentOutput
 from curve import tagged_hash
 from taproot import OutPoint
 

@@ -13,8 +13,8 @@ from assent_migrations.payments.rows import LOST, Intention, Row
 from chain.source import ChainTx
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind, Request
+from cluster.protocol.records.client.payments import PaymentKind, PaymentOutput
 from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
-from cluster.protocol.records.payments import PaymentKind, PaymentOutput
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE, RECEIVE, OutPoint, PsbtRefused, Spend, read_spend

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from msgspec import UNSET
 
+from cluster.admin.control.member_requests import ExportMembers, ListMembers
+from cluster.admin.control.replies import BackupFile, CoordinatorWallets
+from cluster.admin.control.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets
+from cluster.admin.control.status_replies import CoordinatorStatus, NodeReach, WalletMade
+from cluster.admin.control.verbs import VerbTable, controlled, query, with_sections
 from cluster.admin.facts import called, complaints_shown
-from cluster.admin.member_files import roster_store_copy
-from cluster.admin.member_requests import ExportMembers, ListMembers
-from cluster.admin.member_views import members_shown
-from cluster.admin.replies import BackupFile, CoordinatorWallets
-from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets
-from cluster.admin.status_replies import CoordinatorStatus, NodeReach, WalletMade
-from cluster.admin.verbs import VerbTable, controlled, query, with_sections
+from cluster.admin.members.member_files import roster_store_copy
+from cluster.admin.members.member_views import members_shown
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.keygens import Stage
+from cluster.coordinator.wallets.keygens import Stage
 from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.copies import with_history

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from cluster.admin.control.end_replies import Act, ChangeEnd
+from cluster.admin.control.member_replies import MembersShown
 from cluster.admin.dates import local_date
-from cluster.admin.end_replies import Act, ChangeEnd
-from cluster.admin.member_replies import MembersShown
 from policy.profile.wording import duration, utc_date
 
 _HOUR_MS = 3_600_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
-from cluster.admin.replies import AddressWindow, GrantLeftHere, GrantShown
-from cluster.admin.status_replies import Complaint
+from cluster.admin.control.replies import AddressWindow, GrantLeftHere, GrantShown
+from cluster.admin.control.status_replies import Complaint
 from cluster.errors import StateError, UsageError
 from cluster.protocol.requests.drills import DRILL_DUE_MS
 from cluster.protocol.roster.roster import Roster

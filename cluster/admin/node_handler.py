@@ -12,12 +12,15 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from cluster.admin import member_requests, replies, requests
+from cluster.admin.control import member_requests, replies, requests
+from cluster.admin.control.pending import DecisionResult, PolicySet
+from cluster.admin.control.proofs import Challenges, proof_of
+from cluster.admin.control.reports import ShadowSet
+from cluster.admin.control.request_fields import Json
+from cluster.admin.control.verbs import Check, Proof, Result, Verb, VerbTable, controlled
 from cluster.admin.facts import address_window, all_called, called
-from cluster.admin.node_facts import grants_facts, wallet_of_node
 from cluster.admin.node_queries import NodeQueries
-from cluster.admin.pending import DecisionResult, PolicySet
-from cluster.admin.policies import (
+from cluster.admin.policy.policies import (
     check_oracles,
     lists_in,
     own_change,
@@ -27,11 +30,8 @@ from cluster.admin.policies import (
     weighed_facts,
     with_wallet_ids,
 )
-from cluster.admin.proofs import Challenges, proof_of
-from cluster.admin.reports import ShadowSet
-from cluster.admin.request_fields import Json
 from cluster.admin.sessions import Sessions, passphrase_required
-from cluster.admin.verbs import Check, Proof, Result, Verb, VerbTable, controlled
+from cluster.admin.status.node_facts import grants_facts, wallet_of_node
 from cluster.errors import StateError, UsageError
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.records.log import NO_WALLET, Record
@@ -163,7 +163,7 @@ class NodeHandler(VerbTable):
         return self._calls.start(call, now, entropy)
 
     def _members(self, request: requests.Request[Any], now: Now, entropy: bytes) -> Result:
-        from cluster.admin.member_verbs import answer_request  # imported late, like the relay above
+        from cluster.admin.members.member_verbs import answer_request  # imported late, like the relay above
 
         run = partial(self._run, now=now, entropy=entropy)
         return answer_request(self._node, self._judge, request, now, run)

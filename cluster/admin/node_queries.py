@@ -8,11 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import UNSET, Struct
 
-from cluster.admin import replies, requests, status_replies
-from cluster.admin.facts import called, complaints_shown
-from cluster.admin.node_facts import backup_file_of, chain_shown, grants_facts, heads_facts, wallet_of_node
-from cluster.admin.payee_verbs import payees_shown
-from cluster.admin.pending import (
+from cluster.admin.control import replies, requests, status_replies
+from cluster.admin.control.pending import (
     ChangeList,
     CopyAwaited,
     FoundMatters,
@@ -22,9 +19,24 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown, upgraded_changes
-from cluster.admin.request_fields import Json
-from cluster.admin.verbs import Verb, query, with_sections
+from cluster.admin.control.request_fields import Json
+from cluster.admin.control.verbs import Verb, query, with_sections
+from cluster.admin.facts import called, complaints_shown
+from cluster.admin.policy.payee_verbs import payees_shown
+from cluster.admin.policy.policies import (
+    change_texts,
+    changes_shown,
+    find_changes,
+    policy_shown,
+    upgraded_changes,
+)
+from cluster.admin.status.node_facts import (
+    backup_file_of,
+    chain_shown,
+    grants_facts,
+    heads_facts,
+    wallet_of_node,
+)
 from cluster.admin.windows import in_hex, left_out
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode
@@ -37,8 +49,8 @@ from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal
 
 if TYPE_CHECKING:
-    from cluster.admin.answered import Answered
-    from cluster.admin.policy_tools import PolicyQuery
+    from cluster.admin.policy.policy_tools import PolicyQuery
+    from cluster.admin.signing.answered import Answered
 
 __all__ = ["NodeQueries"]
 
@@ -114,12 +126,12 @@ class NodeQueries:
 
     def _policy_query(self, request: PolicyQuery, now: Now) -> Struct:
         # Imported late so that a node loads simulation and explanation only if its owner uses them.
-        from cluster.admin.policy_tools import answer_query
+        from cluster.admin.policy.policy_tools import answer_query
 
         return answer_query(self._node, self._judge, request, now, self._records)
 
     def _app_query(self, request: Any, now: Now) -> Struct:
-        from cluster.admin import app_views  # imported late: only the page asks
+        from cluster.admin.status import app_views  # imported late: only the page asks
 
         if isinstance(request, requests.GetAddress):
             return app_views.receive_address(self._node, request)
@@ -130,29 +142,31 @@ class NodeQueries:
         return app_views.weigh_policy(self._node, request)
 
     def _limits(self, request: Json, now: Now) -> Struct:
-        from cluster.admin.limit_verbs import answer_request  # imported late: only the page asks
+        from cluster.admin.policy.limit_verbs import answer_request  # imported late: only the page asks
 
         return answer_request(self._node, self._judge, request, now)
 
     def _drafts(self, request: Json, now: Now) -> Struct:
-        from cluster.admin.draft_verbs import answer_request  # imported late: only the dashboard asks
+        from cluster.admin.signing.draft_verbs import answer_request  # imported late: only the dashboard asks
 
         return answer_request(self._node, self._judge, request, now, lambda: self.answered(now))
 
     def _recent(self, request: Json, now: Now) -> Struct:
-        from cluster.admin.recent_verbs import answer_request  # imported late: only a client beside it asks
+        from cluster.admin.signing.recent_verbs import (
+            answer_request,  # imported late: only a client beside it asks
+        )
 
         return answer_request(self._node, request, now)
 
     def _refusals(self, request: Json, now: Now) -> Struct:
-        from cluster.admin.overruled import own_view  # imported late: only the dashboard asks
+        from cluster.admin.signing.overruled import own_view  # imported late: only the dashboard asks
 
         return own_view(self.answered(now), self._node.keygen.wallets, now.wall_ms)
 
     def answered(self, now: Now) -> Answered:
         """Return the index of the node's recent requests. The log is read again only if it has grown."""
-        from cluster.admin.answered import Answered
-        from cluster.admin.overruled import WATCHED_MS
+        from cluster.admin.signing.answered import Answered
+        from cluster.admin.signing.overruled import WATCHED_MS
 
         answered = self._answered = self._answered or Answered(self._node.me)
         if answered.count != self._node.head.height:
@@ -253,7 +267,7 @@ class NodeQueries:
         self, ticket: Ticket | TicketTrace, now: Now | None, lines: tuple[str, ...] = ()
     ) -> RequestShown:
         # Imported late so that a node loads it only if its owner looks at a request.
-        from cluster.admin.request_shown import ended_request, request_shown
+        from cluster.admin.signing.request_shown import ended_request, request_shown
 
         if isinstance(ticket, TicketTrace):
             return ended_request(self._node, ticket)

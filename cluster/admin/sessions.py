@@ -15,14 +15,14 @@ from dataclasses import dataclass, field
 
 from msgspec import Struct
 
-from cluster.admin import replies
-from cluster.admin.proofs import Challenges
-from cluster.admin.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock
-from cluster.admin.verbs import Check, Proof, Result, Verb
+from cluster.admin.control import replies
+from cluster.admin.control.proofs import Challenges
+from cluster.admin.control.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock
+from cluster.admin.control.verbs import Check, Proof, Result, Verb
 from cluster.errors import AuthenticationError, UsageError
 from cluster.protocol.board.table import RULES, Sort
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import Statement
+from cluster.protocol.messages.changes.board import Statement
 from cluster.protocol.messages.codec import (
     SIGNATURE_DOMAIN,
     STATEMENT_PURPOSE,
@@ -32,7 +32,7 @@ from cluster.protocol.messages.codec import (
     header_of,
 )
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.spending.offline import ROUND_TRIP_MS
 from curve import tagged_hash
 
 __all__ = ["LONGEST_MS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]

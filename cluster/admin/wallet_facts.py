@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.status_replies import WalletShown
+from cluster.admin.control.status_replies import WalletShown
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from cluster.admin.replies import WalletCall
-from cluster.admin.requests import GetWalletCall, StartWalletCall
+from cluster.admin.control.replies import WalletCall
+from cluster.admin.control.requests import GetWalletCall, StartWalletCall
 from cluster.errors import PeerError, StateError, UsageError
 from cluster.protocol.machine.member_sync import SILENT_AFTER_MS
 from cluster.protocol.machine.pacing import transfer_ms
@@ -21,14 +21,14 @@ from cluster.protocol.messages.wallet_relay import (
     WalletRelayReply,
     likeliest_failure,
 )
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service.phone_requests import (
     PhoneRequest,
     Result,
     needs_owner,
     open_result,
     write_phone_request,
 )
-from cluster.protocol.requests.wallet_payloads import Failed
+from cluster.protocol.requests.service.wallet_payloads import Failed
 from cluster.signer.node.node import Node
 
 __all__ = ["NodeCalls", "may_move_funds"]

@@ -6,15 +6,15 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from cluster.coordinator.job import Job
-from cluster.coordinator.keygens import Stage
+from cluster.coordinator.signing.job import Job
+from cluster.coordinator.wallets.keygens import Stage
 from cluster.protocol.board.announced_changes import announcements
 from cluster.protocol.board.payee_words import ASKS_NOW
 from cluster.protocol.machine.step import Now
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Answer
+from cluster.protocol.messages.changes.payees import PayeeState
 from cluster.protocol.messages.kinds import NO_ID, Decision, SignedMessage
-from cluster.protocol.messages.payees import PayeeState
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:

@@ -9,18 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 
-from cluster.coordinator.activity import MISSED_HELLO_MS, ActivityHandler
 from cluster.coordinator.catch_up import CatchUpHandler
-from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.dismissed import Dismissed
-from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.freeze_bridge import FreezeBridge
 from cluster.coordinator.gathering import Gathering
-from cluster.coordinator.held_wallets import HeldWallets
-from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.payments import PaymentDesk
-from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.postponed import Postponed
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
@@ -33,11 +27,17 @@ from cluster.coordinator.relays import (
     SwapForwarder,
 )
 from cluster.coordinator.remote_services import RemoteServices
-from cluster.coordinator.request_stops import RequestStops
 from cluster.coordinator.running_freezes import FreezeKeeper
-from cluster.coordinator.signing import SigningHandler
-from cluster.coordinator.stop_gate import StopGate
+from cluster.coordinator.signing.activity import MISSED_HELLO_MS, ActivityHandler
+from cluster.coordinator.signing.people import PeopleHandler
+from cluster.coordinator.signing.request_stops import RequestStops
+from cluster.coordinator.signing.signing import SigningHandler
+from cluster.coordinator.signing.stop_gate import StopGate
 from cluster.coordinator.wallet_relay import WalletForwarder
+from cluster.coordinator.wallets.dealers import DealerChooser
+from cluster.coordinator.wallets.drills import DrillHolder
+from cluster.coordinator.wallets.held_wallets import HeldWallets
+from cluster.coordinator.wallets.keygen import KeygenHandler
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.notes import Notes
 from cluster.protocol.board.payee_book import PayeeBook
@@ -53,6 +53,8 @@ from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.quorum import proof_of
 from cluster.protocol.members.roster_store import RosterStore
+from cluster.protocol.messages.changes.device_notes import Device
+from cluster.protocol.messages.changes.members import MAX_REFUSED, OtherRelease, WalletProof
 from cluster.protocol.messages.codec import (
     BadMessage,
     Identity,
@@ -61,7 +63,6 @@ from cluster.protocol.messages.codec import (
     MessageVerifier,
     open_message,
 )
-from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
@@ -74,11 +75,10 @@ from cluster.protocol.messages.kinds import (
     Hello,
     Kind,
 )
-from cluster.protocol.messages.members import MAX_REFUSED, OtherRelease, WalletProof
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
-from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.log import Body, Head
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.clocks import BootRecord
 from cluster.protocol.records.standing import snapshot_of
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster

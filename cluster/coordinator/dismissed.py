@@ -7,9 +7,9 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import Item, Offer, catalogue, lacking
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Member
+from cluster.protocol.messages.changes.members import Held, Members
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.members import Held, Members
 
 _ANSWERS_AT_ONCE = 32
 _ANSWER_EVERY_MS = 10_000

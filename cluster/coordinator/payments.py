@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
-from cluster.coordinator.job import Job, State
 from cluster.coordinator.relays import HeadForwarder
-from cluster.coordinator.request_stops import RequestStops
-from cluster.coordinator.signing import SigningHandler
+from cluster.coordinator.signing.job import Job, State
+from cluster.coordinator.signing.request_stops import RequestStops
+from cluster.coordinator.signing.signing import SigningHandler
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Decision, SignedMessage
-from cluster.protocol.records.channels import HostPaymentRecord
+from cluster.protocol.messages.spending.closing import PAYMENT_FAILED, PAYMENT_PAID
+from cluster.protocol.records.channel.channels import HostPaymentRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, ending_mark
 from cluster.protocol.records.snapshots import SnapshotRecord

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.coordinator.keygen import KeygenHandler
-from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.relays import HeadForwarder
 from cluster.coordinator.running_freezes import FreezeKeeper
-from cluster.coordinator.signing import SigningHandler
+from cluster.coordinator.signing.people import PeopleHandler
+from cluster.coordinator.signing.signing import SigningHandler
+from cluster.coordinator.wallets.keygen import KeygenHandler
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.freezes import RunningFreezes
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.freezes import RunningFreezes
 from cluster.protocol.messages.kinds import NO_ID, Kind, NodeStatus, OpenList, Status, StatusQuery
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.roster.roster import Roster

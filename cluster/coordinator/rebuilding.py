@@ -10,9 +10,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.coordinator.held_wallets import HeldWallets
-from cluster.coordinator.people import PeopleHandler
-from cluster.coordinator.signing import SigningHandler
+from cluster.coordinator.signing.people import PeopleHandler
+from cluster.coordinator.signing.signing import SigningHandler
+from cluster.coordinator.wallets.held_wallets import HeldWallets
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (

@@ -6,8 +6,8 @@ from collections.abc import Container
 
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
-from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.protocol.messages.heads import BEATS_AT_ONCE
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -26,7 +26,7 @@ from cluster.protocol.messages.kinds import (
     Request,
     SignedMessage,
 )
-from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.messages.spending.swaps import SwapsAsk, SwapsRelay, SwapsReply
 from cluster.protocol.requests.bill_questions import QUESTIONS_PER_DRY_RUN, asked_script
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.request_store import HasQuota

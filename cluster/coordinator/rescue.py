@@ -17,15 +17,15 @@ from collections.abc import Iterable
 from msgspec import msgpack
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.job import Job
-from cluster.coordinator.jobs import JobTrace
+from cluster.coordinator.signing.job import Job
+from cluster.coordinator.signing.jobs import JobTrace
 from cluster.protocol.machine.parts import Feature
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.effective import effective_roster
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Request
-from cluster.protocol.messages.members import Link
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.requests.subject import Subject, describe

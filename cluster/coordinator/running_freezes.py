@@ -6,8 +6,8 @@ from itertools import chain, zip_longest
 
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.freezes import MAX_PASSED, RunningFreezes
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.freezes import MAX_PASSED, RunningFreezes
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.requests.passed_freezes import PassedFreeze, verified_freezes
 from cluster.protocol.roster.roster import Roster

@@ -30,7 +30,7 @@ from cluster.protocol.messages.wallet_relay import (
     WalletRelayReply,
 )
 from cluster.protocol.records.log import Head
-from cluster.protocol.requests.phone_requests import read_phone_request
+from cluster.protocol.requests.service.phone_requests import read_phone_request
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme_table import SCHEMES
 

@@ -25,18 +25,16 @@ from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.earlier_requests import read_shown
 from cluster.devices.following import Following, needs_resend
 from cluster.devices.giving_up import receive_state, settle_drill
-from cluster.devices.inquiries import InquiringDevice
+from cluster.devices.queries.inquiries import InquiringDevice
 from cluster.devices.tag_stops import TagStop, sign_stops
 from cluster.devices.withdrawals import Withdrawals, sign_withdrawals
 from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
-from cluster.protocol.messages.activity import Activity
+from cluster.protocol.messages.changes.tags import EarlierRequest
 from cluster.protocol.messages.channels import ChannelPayload
-from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.codec import BadMessage, Message, encode, header_of
-from cluster.protocol.messages.drills import DrillFinal, DrillRequest
 from cluster.protocol.messages.kinds import (
     NO_ID,
     Busy,
@@ -55,13 +53,17 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
     WalletShown,
 )
-from cluster.protocol.messages.offline import BundleReply
-from cluster.protocol.messages.payee_facts import ClaimedName
+from cluster.protocol.messages.spending.activity import Activity
+from cluster.protocol.messages.spending.closing import WITHDRAWN
+from cluster.protocol.messages.spending.drills import DrillFinal, DrillRequest
+from cluster.protocol.messages.spending.offline import BundleReply
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
+from cluster.protocol.messages.spending.swaps import SwapsRelay
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.messages.swaps import SwapsRelay
-from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.records.client.moves import Retirement, RetirementRecord
+from cluster.protocol.records.client.own import WithdrawalsSigned
 from cluster.protocol.records.journal import (
     CharterRecord,
     ClosedRecord,
@@ -73,8 +75,6 @@ from cluster.protocol.records.journal import (
     WalletRecord,
 )
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.moves import Retirement, RetirementRecord
-from cluster.protocol.records.own import WithdrawalsSigned
 from cluster.protocol.requests.drills import DRILL_LIFE_MS, drill_id
 from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.roster.roster import digest

@@ -14,7 +14,6 @@ from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
-from cluster.protocol.messages.drills import DrillFinal, DrillNonces, DrillRequest
 from cluster.protocol.messages.kinds import (
     PROTOCOL_VERSION,
     Decision,
@@ -28,6 +27,7 @@ from cluster.protocol.messages.kinds import (
     Status,
     Verdict,
 )
+from cluster.protocol.messages.spending.drills import DrillFinal, DrillNonces, DrillRequest
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.approvals import read_verdict

@@ -9,8 +9,16 @@ from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.members.roster_store import later_roster
 from cluster.protocol.messages.codec import decode, encode, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.records.channels import HostNamed
-from cluster.protocol.records.drills import DrillPassed
+from cluster.protocol.records.channel.channels import HostNamed
+from cluster.protocol.records.client.moves import MoveRecord, Retirement, RetirementRecord
+from cluster.protocol.records.client.own import (
+    BehindSign,
+    ClientBehind,
+    ClientSucceeded,
+    ProgramsHeld,
+    ProgramsResumed,
+    WithdrawalsSigned,
+)
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import (
     AddressRecord,
@@ -25,15 +33,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import LaneRecord
-from cluster.protocol.records.moves import MoveRecord, Retirement, RetirementRecord
-from cluster.protocol.records.own import (
-    BehindSign,
-    ClientBehind,
-    ClientSucceeded,
-    ProgramsHeld,
-    ProgramsResumed,
-    WithdrawalsSigned,
-)
+from cluster.protocol.records.signer.drills import DrillPassed
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_wallet import meant

@@ -7,10 +7,10 @@ from cluster.devices.failover import Failover
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage
-from cluster.protocol.messages.drills import DrillFinal
 from cluster.protocol.messages.kinds import Status
+from cluster.protocol.messages.spending.drills import DrillFinal
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.records.drills import DrillPassed
+from cluster.protocol.records.signer.drills import DrillPassed
 
 
 def receive_state(failover: Failover, view: SigningView, status: Status, now: Now) -> None:

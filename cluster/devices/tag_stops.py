@@ -10,8 +10,8 @@ from msgspec import Struct
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import NoBody, StatementKind
-from cluster.protocol.messages.tags import WithdrawnPayment, subject_of
+from cluster.protocol.messages.changes.board import NoBody, StatementKind
+from cluster.protocol.messages.changes.tags import WithdrawnPayment, subject_of
 
 
 @dataclass(frozen=True, slots=True)

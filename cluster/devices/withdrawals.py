@@ -9,7 +9,7 @@ from cluster.protocol.board.board import Board
 from cluster.protocol.board.sync import BoardSync
 from cluster.protocol.board.table import DAY_MS, RULES
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 
 WITHDRAWAL_LIFE_MS = 8 * DAY_MS
 """The usual life of a withdrawal. A payment's request lasts a week at most, and so does any request at a node."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.features.phone.gateway.address import GatewayAddress
 from cluster.features.phone.gateway.app_key import AppKey
-from cluster.process.gateway_config import APP, AppGateway, listening
+from cluster.process.settings.gateway_config import APP, AppGateway, listening
 
 __all__ = ["app_listener"]
 

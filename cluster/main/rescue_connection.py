@@ -9,8 +9,8 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from cluster.coordinator.awaited import peer_verdicts
-from cluster.coordinator.job import State
 from cluster.coordinator.rescue import RescueCoordinator
+from cluster.coordinator.signing.job import State
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.io.transport import BothLinks, CoordinatorEndpoint, CoordinatorLinks, Links
 from cluster.main.coordinator_features import COORDINATOR_FEATURES

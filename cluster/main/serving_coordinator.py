@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.admin.control.verbs import query
 from cluster.admin.coordinator_handler import CoordinatorHandler
-from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
-from cluster.admin.verbs import query
+from cluster.admin.status.evidence import EvidenceHandler, WalletWithBackup
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.keygens import Stage
+from cluster.coordinator.wallets.keygens import Stage
 from cluster.errors import StateError
 from cluster.features.channels.process.host import ChannelHost
 from cluster.features.oracles.coordinator import router_of

@@ -10,10 +10,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.admin.channel_requests import SettingsTaken, UseSettings
-from cluster.admin.member_requests import OpenInvitation
+from cluster.admin.control.channel_requests import SettingsTaken, UseSettings
+from cluster.admin.control.member_requests import OpenInvitation
+from cluster.admin.control.verbs import Proof, Result, Verb, VerbTable, query
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.verbs import Proof, Result, Verb, VerbTable, query
 from cluster.errors import StateError
 from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.io.presence import exists
@@ -24,10 +24,8 @@ from cluster.main.loading_node import always_asking_judge, anchor_of, node_of, p
 from cluster.main.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
 from cluster.process.backup_files import CHANGES_BACKUPS, refresh_backups
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
-from cluster.process.config import Config
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
-from cluster.process.kept_configs import config_watch
 from cluster.process.late_imports import LateImports
 from cluster.process.lending import terminals
 from cluster.process.machine_copies import CopyWatch
@@ -44,9 +42,11 @@ from cluster.process.serving import (
     set_quota,
     transcript_at,
 )
+from cluster.process.settings.config import Config
+from cluster.process.settings.kept_configs import config_watch
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
-from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.messages.changes.device_notes import Device
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import Roster
@@ -55,8 +55,8 @@ from cluster.signer.node.node import Node
 from curve import blind
 
 if TYPE_CHECKING:  # imported late, so that a node loads no unused feature
-    from cluster.admin.evidence import EvidenceHandler
-    from cluster.admin.news_requests import News
+    from cluster.admin.control.news_requests import News
+    from cluster.admin.status.evidence import EvidenceHandler
     from cluster.io.state_store.mirror import Mirror
     from cluster.process.chain_watch import ChainWatch
     from cluster.protocol.records.past import RecordLog
@@ -298,15 +298,15 @@ def _connected(
 
 
 def _news(party: Party, node: Node, request: Mapping[str, object], now: Now) -> News:
-    from cluster.admin.news import news_at  # imported late: only a notifier asks
-    from cluster.admin.news_requests import GetNews
+    from cluster.admin.control.news_requests import GetNews
+    from cluster.admin.status.news import news_at  # imported late: only a notifier asks
 
     return news_at(node, party.store.read, GetNews.from_json(request), now)
 
 
 def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
     """Return the handler that exports proof of a peer's misbehaviour from the node's records."""
-    from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+    from cluster.admin.status.evidence import EvidenceHandler, WalletWithBackup
 
     def held(wallet_id: bytes) -> WalletWithBackup | None:
         wallets = node.keygen.wallets

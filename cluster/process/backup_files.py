@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster.admin.node_facts import backup_file_of, channel_items, rules_of, sealed_settings
+from cluster.admin.status.node_facts import backup_file_of, channel_items, rules_of, sealed_settings
 from cluster.errors import ConfigError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.files import move, read_file, write_private

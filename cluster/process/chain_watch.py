@@ -20,9 +20,9 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.sync import follow
-from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.process.party import Party
+from cluster.process.settings.config import Config
 from cluster.protocol.machine.step import Now
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.wallet import Wallet

@@ -10,7 +10,7 @@ from itertools import islice
 from types import TracebackType
 from typing import TYPE_CHECKING, Protocol, Self
 
-from cluster.devices.approver_records import ApproverRecords
+from cluster.devices.approver.approver_records import ApproverRecords
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.device import Enrolled
@@ -29,7 +29,7 @@ from cluster.protocol.machine.clock_skew import ClockSkew
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.members import Held
+from cluster.protocol.messages.changes.members import Held
 from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import CoordinatorEntry
@@ -37,10 +37,10 @@ from policy.profile.spend_words import Earlier
 from taproot import Spend
 
 if TYPE_CHECKING:
-    from cluster.protocol.requests.phone_requests import PhoneRequest
+    from cluster.protocol.requests.service.phone_requests import PhoneRequest
 
 if TYPE_CHECKING:
-    from cluster.admin.answered import Answered
+    from cluster.admin.signing.answered import Answered
 
 __all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection", "check_member"]
 
@@ -358,7 +358,7 @@ class PersonConnection(_Connection):
 
         During an emergency sweep, `gatherer` is the sweep's temporary coordinator, and only it is contacted.
         """
-        from cluster.devices.person import Person
+        from cluster.devices.approver.person import Person
         from cluster.io.settings.files import profile_of_texts
 
         self._party, self.datadir, self._keys, self._carry = party, party.datadir, keys, carry
@@ -399,14 +399,16 @@ class PersonConnection(_Connection):
     @property
     def answered(self) -> Answered:
         """The index of the requests that this approver has answered."""
-        from cluster.admin.answered import Answered  # imported late: a client has no use for it
+        from cluster.admin.signing.answered import Answered  # imported late: a client has no use for it
 
         self._answered = self._answered or Answered(self._party.part.identity)
         return self._answered.add(islice(self._party.records, self._answered.count, None))
 
     def signed_for_service(self, request: PhoneRequest) -> bytes:
         """Sign a request to the wallet service as this approver."""
-        from cluster.protocol.requests.phone_requests import write_phone_request  # few commands need it
+        from cluster.protocol.requests.service.phone_requests import (
+            write_phone_request,  # few commands need it
+        )
 
         return write_phone_request(request, self._keys.identity(), self.person.roster)
 

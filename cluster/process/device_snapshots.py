@@ -7,22 +7,11 @@ from collections.abc import Iterator
 from itertools import takewhile
 
 from cluster.io.storage.store import Store
-from cluster.protocol.messages.board import Statement, StatementKind
+from cluster.protocol.messages.changes.board import Statement, StatementKind
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.board import STATEMENT, StatementKept
-from cluster.protocol.records.journal import (
-    AddressRecord,
-    ApproverReplyRecord,
-    ClosedRecord,
-    ComplaintRecord,
-    CosigningRecord,
-    FinalRecord,
-    RequestRecord,
-)
-from cluster.protocol.records.log import NO_WALLET, Body, Record
-from cluster.protocol.records.own import LabelRecord, MissedSpend, PayeeForgotten, PaymentReleased
-from cluster.protocol.records.payees import PayeeStatement
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.own import LabelRecord, MissedSpend, PayeeForgotten, PaymentReleased
+from cluster.protocol.records.client.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
     AnswersRecord,
@@ -39,7 +28,18 @@ from cluster.protocol.records.payments import (
     SwapProviderRecord,
     SwapTakenRecord,
 )
+from cluster.protocol.records.journal import (
+    AddressRecord,
+    ApproverReplyRecord,
+    ClosedRecord,
+    ComplaintRecord,
+    CosigningRecord,
+    FinalRecord,
+    RequestRecord,
+)
+from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.rejections import RejectionRecord
+from cluster.protocol.records.signer.payees import PayeeStatement
 from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
 from cluster.protocol.records.standing import Needs, snapshot_of
 from cluster.protocol.records.table import note, read

@@ -11,7 +11,7 @@ from cluster.devices.withdrawals import WITHDRAWAL_LIFE_MS
 from cluster.io.storage.store import Store
 from cluster.process.party import Party
 from cluster.protocol.machine.step import Now, Step
-from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.spending.closing import WITHDRAWN
 from cluster.protocol.records.journal import ClosedRecord
 from cluster.protocol.records.table import read
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from cluster.admin.requests import GetClientSecret, Request, SignAsClient
+from cluster.admin.control.requests import GetClientSecret, Request, SignAsClient
 from cluster.admin.sessions import LONGEST_MS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.io.presence import exists, is_dir, paths_in

@@ -13,7 +13,7 @@ from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, S
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import listening_at
 from cluster.io.walletdb.backend_config import CoreBackend
-from cluster.process.config import Config, read_config, write_config
+from cluster.process.settings.config import Config, read_config, write_config
 from cluster.protocol.roster.roster import digest
 
 __all__ = ["bind_of", "check_port", "next_config", "settings_digest", "store_digest"]

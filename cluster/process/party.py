@@ -16,8 +16,8 @@ from cluster.io.presence import exists, is_dir
 from cluster.io.storage.datadir import DataDir, DataDirLock
 from cluster.io.storage.files import read_file, read_private
 from cluster.io.storage.store import Store
-from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import Config, read_config
 from cluster.protocol.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
 from cluster.protocol.keys.seed import Keys, Seed
 from cluster.protocol.members.roster_store import RosterStore

@@ -20,7 +20,7 @@ from cluster.process.service_replies import client_beside
 from cluster.protocol.machine.pacing import transfer_ms
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelayReply
-from cluster.protocol.requests.phone_requests import answering_keys, is_harmless, unknown_device
+from cluster.protocol.requests.service.phone_requests import answering_keys, is_harmless, unknown_device
 
 __all__ = ["ServiceRouter"]
 

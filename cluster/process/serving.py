@@ -24,7 +24,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from taproot import BackendMissing, require_c_backend
 
 if TYPE_CHECKING:
-    from cluster.admin.verbs import VerbTable
+    from cluster.admin.control.verbs import VerbTable
     from cluster.protocol.machine.parts import Guard
 
 __all__ = [

@@ -12,7 +12,7 @@ from curve import Point, Scalar, SecretScalar
 from lightning.node_key import NodeKey, shared_secret
 from lightning.onion.packet import next_factor
 from lightning.wire.codec import Reader, WireError, write_records
-from taproot.blinded_paths import BlindedPath
+from taproot.lightning.blinded_paths import BlindedPath
 
 NEXT_NODE, PATH_ID, NEXT_KEY = 4, 6, 8
 

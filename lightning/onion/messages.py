@@ -12,7 +12,7 @@ from lightning.onion.blinding import NEXT_KEY, NEXT_NODE, PATH_ID, Unblinded, bl
 from lightning.onion.packet import ROOM_BYTES, BadOnion, framed_size, peel, wrap
 from lightning.wire.codec import Reader, WireError, write_records
 from lightning.wire.messages import OnionMessage
-from taproot.blinded_paths import BlindedPath
+from taproot.lightning.blinded_paths import BlindedPath
 
 REPLY_PATH, PATH_DATA, REQUEST, INVOICE, INVOICE_ERROR = 2, 4, 64, 66, 68
 LARGE_ROOM_BYTES = 32_768

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from lightning.wire.codec import WireError, write_records
-from taproot.blinded_paths import BlindedPath
+from taproot.lightning.blinded_paths import BlindedPath
 
 AMOUNT, EXPIRY, NEXT_CHANNEL, PAYMENT_DATA, METADATA = 2, 4, 6, 8, 16
 PATH_DATA, PATH_KEY, TOTAL = 10, 12, 18

@@ -12,7 +12,7 @@ from lightning.invoices import Payable, PayPath
 from lightning.node_key import NodeKey
 from lightning.onion.blinding import NEXT_NODE, Unblinded
 from lightning.wire.codec import Reader, WireError
-from taproot.blinded_paths import BlindedPath
+from taproot.lightning.blinded_paths import BlindedPath
 
 HIDDEN = bytes(33)
 """The target of these edges. The invoice's signer may be a real node, but takes payments only along its paths."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from taproot.tlv import MAX_RECORDS as MAX_RECORDS  # noqa: PLC0414
-from taproot.tlv import Reader as Reader  # noqa: PLC0414
-from taproot.tlv import Records as Records  # noqa: PLC0414
-from taproot.tlv import WireError as WireError  # noqa: PLC0414
-from taproot.tlv import bigsize as bigsize  # noqa: PLC0414
-from taproot.tlv import write_records as write_records  # noqa: PLC0414
+from taproot.lightning.tlv import MAX_RECORDS as MAX_RECORDS  # noqa: PLC0414
+from taproot.lightning.tlv import Reader as Reader  # noqa: PLC0414
+from taproot.lightning.tlv import Records as Records  # noqa: PLC0414
+from taproot.lightning.tlv import WireError as WireError  # noqa: PLC0414
+from taproot.lightning.tlv import bigsize as bigsize  # noqa: PLC0414
+from taproot.lightning.tlv import write_records as write_records  # noqa: PLC0414
 
 MAX_MESSAGE_BYTES = 65_535
 

@@ -33,7 +33,7 @@ ROOTS = (
     "cluster.protocol.wallets.scheme_table",
     "taproot.uri",
     # A phone checks the charter of a channel wallet, though `NOT_HERE` names the package.
-    "cluster.features.channels.signer.keygen",
+    "cluster.features.channels.signer.setup.keygen",
     # `taproot.__getattr__` imports these by name, which the search for imports cannot see.
     "taproot.build",
     "taproot.describe_psbt",

@@ -2,7 +2,7 @@
 import { Chores } from "./chores.mjs";
 import { button, fault, show } from "./dom.mjs";
 import { locale, t } from "./text.mjs";
-import { dateToConfirm } from "./views/clock.mjs";
+import { dateToConfirm } from "./views/settings/clock.mjs";
 import { setFirstDevice } from "./words.mjs";
 
 const LONGEST_REST_MS = 2_000;

@@ -7,16 +7,16 @@ import { installed } from "./release.mjs";
 import { watchLinks } from "./system.mjs";
 import { alone } from "./tabs.mjs";
 import { t } from "./text.mjs";
-import { takeLink } from "./views/incoming.mjs";
+import { takeLink } from "./views/joining/incoming.mjs";
 import { JOINING_VIEWS } from "./views/joining-views.mjs";
 import { SETTINGS_VIEWS } from "./views/settings-views.mjs";
-import { tab } from "./views/tab.mjs";
+import { tab } from "./views/joining/tab.mjs";
 import { WALLET_VIEWS } from "./views/wallet-views.mjs";
 
 class PhoneApp extends App {
   // A release that waits for the owner's consent.
   newer;
-  // What another app has opened, until the home view can offer it (views/incoming.mjs).
+  // What another app has opened, until the home view can offer it (views/joining/incoming.mjs).
   incoming;
 
   async begin() {

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from policy.judging.condition import read_flag
-from policy.judging.conditions import CONDITIONS
+from policy.judging.when.condition import read_flag
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.actions import Action, Ask, Wait
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Clause, RescueRule, Tier

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from policy.comparing.effort import Effort
-from policy.judging.condition import read_flag
-from policy.judging.conditions import CONDITIONS
+from policy.judging.when.condition import read_flag
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.profile.values import CoinSet, Destinations, Hours, Words
 

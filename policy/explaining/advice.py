@@ -14,11 +14,11 @@ from policy.explaining.budgets import MEASURES, THROUGH_CHANNELS, Budget, stand
 from policy.explaining.grounds import Look, layer_of
 from policy.explaining.prose_words import CONDITION_WORDS, listed, people_words
 from policy.judging import tags
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
 from policy.judging.rules import dust_limit
-from policy.judging.when_people import approvers, missing
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS
+from policy.judging.when.when_people import approvers, missing
 from policy.profile import setting as s
 from policy.profile.profile import Clause, Profile
 from policy.profile.setting import Setting

@@ -10,14 +10,14 @@ from msgspec import structs
 from policy.budget.bookings import WALLET
 from policy.explaining.budgets import MEASURES, stand
 from policy.judging import velocity
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.facts import Facts
 from policy.judging.granting import covering, left_of
 from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
 from policy.judging.rescuing import is_rescue
 from policy.judging.used_up import restored_budget
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS, said_of
 from policy.profile.actions import Action
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity

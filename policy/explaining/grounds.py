@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.setting import Setting, Stricter
 from policy.verdict import Reason

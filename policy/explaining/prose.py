@@ -181,7 +181,7 @@ def _channels(profile: Profile) -> list[Sentence]:
     if profile.channels is None:
         return []
     from policy.explaining.channels import channel_sentences  # imported late: most profiles allow no channels
-    from policy.judging.channel_parts import part_sentences
+    from policy.judging.lightning.channel_parts import part_sentences
 
     parts = (f"{text[0].upper()}{text[1:]}." for text in part_sentences(profile, (2, 3), (3, 4), (3, 5)))
     texts = (*channel_sentences(profile.channels), *parts)

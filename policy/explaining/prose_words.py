@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from policy.judging.when_times import DAYS
+from policy.judging.when.when_times import DAYS
 from policy.profile.read_values import NAME
 from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, Unit
 from policy.profile.values import CoinSet, Destinations, Hours, People, Value, Words

@@ -24,14 +24,14 @@ from policy.explaining.reference_text import (
     SWAPS,
     UNITS,
 )
-from policy.judging.condition import LIMITS, Condition
 from policy.judging.registry import TAGS
-from policy.judging.when_amounts import AMOUNTS
-from policy.judging.when_coins import COINS
-from policy.judging.when_paying import PAYING
-from policy.judging.when_people import PEOPLE
-from policy.judging.when_times import TIMES
-from policy.judging.when_ways import WAYS
+from policy.judging.when.condition import LIMITS, Condition
+from policy.judging.when.when_amounts import AMOUNTS
+from policy.judging.when.when_coins import COINS
+from policy.judging.when.when_paying import PAYING
+from policy.judging.when.when_people import PEOPLE
+from policy.judging.when.when_times import TIMES
+from policy.judging.when.when_ways import WAYS
 from policy.profile.channels import ChannelRule
 from policy.profile.profile import SCHEMA
 from policy.profile.setting import SETTINGS, Setting

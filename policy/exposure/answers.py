@@ -14,11 +14,11 @@ from policy.budget.clock import ClockReading
 from policy.exposure.circumstances import Circumstance
 from policy.exposure.places import Place, clauses_of, layers
 from policy.judging import tags
-from policy.judging.conditions import said_of
 from policy.judging.facts import AgeFacts, ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
+from policy.judging.when.conditions import said_of
 from policy.profile.cases import CaseSwap
 from policy.profile.made_up_swaps import made_up_payment
 from policy.profile.named_wallets import has_sample

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import islice, product
 
 from policy.exposure.places import clauses_of, layers
-from policy.judging.when_times import DAYS
+from policy.judging.when.when_times import DAYS
 from policy.profile.profile import Clause, Profile
 from policy.profile.setting import AMOUNT_OUTPUT, MAX_OUTPUTS
 from policy.profile.values import CoinSet, Hours, Value, Words

@@ -29,8 +29,8 @@ from policy.exposure.phases import Budget, in_phases
 from policy.exposure.places import Place, layers
 from policy.exposure.rehearsal import Rehearsal
 from policy.exposure.relaxing import faces, unchecked
-from policy.judging.channel_parts import with_quorum
 from policy.judging.facts import WalletFacts
+from policy.judging.lightning.channel_parts import with_quorum
 from policy.judging.velocity import node_part, payments_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 
 from policy.exposure.losses import Loss, times_within, windows_of
 from policy.exposure.places import layers
-from policy.judging.channel_parts import can_send, with_quorum
 from policy.judging.facts import WalletFacts
+from policy.judging.lightning.channel_parts import can_send, with_quorum
 from policy.judging.velocity import payments_part
 from policy.profile.channels import forward_rules, loop_out_rules
 from policy.profile.profile import Profile

@@ -18,8 +18,8 @@ from policy.exposure.losses import DAY, Loss, Thefts, windows_of
 from policy.exposure.places import Place, places_of
 from policy.exposure.relaxing import unchecked
 from policy.exposure.routing import RoutingRisk, routing_risk, with_loop_outs
-from policy.judging.channel_parts import part_sentences, with_quorum
 from policy.judging.facts import WalletFacts
+from policy.judging.lightning.channel_parts import part_sentences, with_quorum
 from policy.judging.velocity import evil_nodes
 from policy.profile.profile import Profile
 from policy.profile.wording import sats

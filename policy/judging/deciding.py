@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from policy.judging import tags
 from policy.judging.facts import Facts, PersonSaid
 from policy.judging.granting import Covered, covering, has_ordinary_fee
-from policy.judging.when_people import approvers, awaited_refusers, missing, unknown
+from policy.judging.when.when_people import approvers, awaited_refusers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
 from policy.profile.wording import duration, remaining, remaining_of, shown

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from policy.judging.conditions import said_of
 from policy.judging.facts import Facts
+from policy.judging.when.conditions import said_of
 from policy.profile.profile import Clause, Deny, Profile, Tier
 
 _ON_PAYEE = frozenset({"pays_only", "pays_any", "paid_before", "listed_for", "script_types"})

@@ -57,7 +57,7 @@ def _is_proof(spend: object) -> bool:
 def _is_loan(profile: Profile, spend: object) -> bool:
     if not isinstance(spend, Spend) or spend.channel_payment is None:
         return False
-    from policy.judging.loops import lent_terms  # imported late: most wallets have no channels
+    from policy.judging.lightning.loops import lent_terms  # imported late: most wallets have no channels
 
     return lent_terms(profile, spend) is not None
 

@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from policy.judging import tags
 from policy.judging.asked import has_allowance, was_asked
-from policy.judging.condition import Said
-from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.deciding import Decided, decide
 from policy.judging.facts import Facts
 from policy.judging.registry import RULES, Check
 from policy.judging.role_waits import with_role_wait
 from policy.judging.rules import Finding
+from policy.judging.when.condition import Said
+from policy.judging.when.conditions import CONDITIONS, said_of
 from policy.profile.actions import Action
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.verdict import Outcome, Reason
@@ -101,7 +101,10 @@ def findings_of(checks: Iterable[tuple[str, Check]], profile: Profile, facts: Fa
 
 def _checks_for(spend: object, *, is_loan: bool) -> tuple[tuple[str, Check], ...]:
     if isinstance(spend, Spend) and spend.channel_payment is not None:
-        from policy.judging.payments import BUDGETS, CHECKS  # imported late: most wallets have no channels
+        from policy.judging.lightning.payments import (  # imported late: most wallets have no channels
+            BUDGETS,
+            CHECKS,
+        )
 
         return tuple(row for row in CHECKS if row[0] not in BUDGETS) if is_loan else CHECKS
     return _CHECKS

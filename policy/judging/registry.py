@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from policy.judging import amounts, intending, rules, swapping, tags, velocity
-from policy.judging.condition import CHAIN, LIMITS
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
+from policy.judging.when.condition import CHAIN, LIMITS
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile import setting as s
 from policy.profile.profile import Profile
 from policy.profile.setting import Setting

@@ -14,9 +14,9 @@ from functools import lru_cache
 
 from msgspec import structs
 
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.profile import Clause, Deny, Profile, RescueRule, Tier, Written
 from policy.profile.setting import FEE_MAX, SETTINGS
 from policy.verdict import Judgement

@@ -14,11 +14,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from policy.judging import tags
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.deciding import Decided
 from policy.judging.facts import ChainUnknown, Facts
 from policy.judging.layer import Layer, apply_tier, deny_hit, judge_layer, matching_tiers, rule_reasons
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS, said_of
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.verdict import Judgement, Outcome, Reason
 

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from policy.budget.book import Book
 from policy.budget.used_up import UsedUp
 from policy.judging import velocity
-from policy.judging.conditions import said_of
 from policy.judging.facts import Facts
 from policy.judging.layer import matching_tiers
 from policy.judging.rescuing import is_rescue
+from policy.judging.when.conditions import said_of
 from policy.profile.profile import Profile, Tier
 from policy.profile.windows import Rolling, Velocity
 

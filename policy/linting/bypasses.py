@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from policy.comparing.demands import NO_YES, at_least_the_action, at_least_the_signers
 from policy.comparing.implying import Held, ground_of, refutes
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS
 from policy.linting.remarks import Known, Remark
 from policy.linting.rules import clash, implies
 from policy.linting.tiers import covers, rank

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS
 from policy.judging.registry import RULES
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS
 from policy.linting.remarks import Remark
 from policy.profile.actions import Action
 from policy.profile.profile import Clause, Profile

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS
 from policy.judging.registry import RULES
 from policy.judging.rescuing import reads_chain
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS
 from policy.linting.bypasses import is_anyone
 from policy.linting.remarks import Remark
 from policy.linting.rules import rules_in

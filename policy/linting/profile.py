@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from policy.exposure.places import layers
-from policy.judging.condition import CHAIN
 from policy.judging.heights import CHECKPOINTS
 from policy.judging.registry import RULES
-from policy.judging.when_people import heeds
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.when_people import heeds
 from policy.linting.budgets import budgets
 from policy.linting.bypasses import bypasses
 from policy.linting.channels import channels

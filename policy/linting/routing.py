@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from policy.exposure.places import layers
-from policy.judging.channel_parts import can_send, with_quorum
 from policy.judging.facts import WalletFacts
+from policy.judging.lightning.channel_parts import can_send, with_quorum
 from policy.judging.velocity import payments_part
 from policy.linting.remarks import Known, Remark
 from policy.profile.channels import ChannelRule, forward_rules, loop_out_rules

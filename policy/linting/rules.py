@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from policy.judging.condition import CHAIN
-from policy.judging.conditions import CONDITIONS
+from policy.judging.when.condition import CHAIN
+from policy.judging.when.conditions import CONDITIONS
 from policy.linting.remarks import Known, Remark
 from policy.profile.profile import Clause, Profile
 from policy.profile.values import CoinSet, Destinations

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from policy.judging.condition import LIMITS, WHEN
-from policy.judging.conditions import CONDITIONS
+from policy.judging.when.condition import LIMITS, WHEN
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.actions import Action, Ask, Wait
 from policy.profile.profile import Clause, Deny, Tier
 from policy.profile.read_values import (

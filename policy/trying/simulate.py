@@ -133,7 +133,7 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
 
 
 def _is_lent(profile: Profile, facts: Facts) -> bool:
-    from policy.judging.loops import lent_terms  # imported late: most wallets have no channels
+    from policy.judging.lightning.loops import lent_terms  # imported late: most wallets have no channels
 
     return lent_terms(profile, facts.spend) is not None
 

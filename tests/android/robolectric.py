@@ -17,7 +17,7 @@ from cluster.features.phone.gateway.address import open_listeners
 from cluster.features.phone.gateway.app_key import AppKey
 from cluster.features.phone.gateway.bell import Bell
 from cluster.main.app_listener import app_listener
-from cluster.process.gateway_config import AppGateway
+from cluster.process.settings.gateway_config import AppGateway
 from phone.build.android.jars import fetched
 from phone.build.android.package import CLASSES, FRAMEWORK, SOURCE, UNSIGNED
 from phone.build.inputs import run

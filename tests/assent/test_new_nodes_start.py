@@ -12,7 +12,7 @@ from worlds.nodes import OPEN, NodeWorld
 from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.renewal.renewal import Retirement, retirement_of
-from cluster.admin.requests import GetBackup
+from cluster.admin.control.requests import GetBackup
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers

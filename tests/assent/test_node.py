@@ -15,20 +15,20 @@ from worlds.world import World
 
 from assent.cli.commands import run
 from assent.node import Coordinator, Node
-from cluster.admin import channel_requests, member_requests, payee_requests, requests
+from cluster.admin.control import channel_requests, member_requests, payee_requests, requests
+from cluster.admin.control.limit_replies import AmountsShown
+from cluster.admin.control.replies import BundleJobStatus
 from cluster.admin.coordinator_handler import CoordinatorHandler
-from cluster.admin.limit_replies import AmountsShown
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.replies import BundleJobStatus
 from cluster.admin.sessions import Sessions
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
 from cluster.process.lending import LentKeys
+from cluster.process.settings.config import Config, write_config
 from cluster.protocol.members.statements import Edits, NodeEdits
-from cluster.protocol.messages.changed_parts import ChangedPart, PartRow
-from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.messages.changes.changed_parts import ChangedPart, PartRow
+from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.signer.judge.profiles import Texts
 
 ID = "ab" * 32
@@ -260,7 +260,7 @@ def test_a_node_loads_no_policy_report_before_it_is_asked_for_one():
         [sys.executable, "-c", code], capture_output=True, text=True, check=True
     ).stdout.split()
     late = {
-        "cluster.admin.policy_tools",
+        "cluster.admin.policy.policy_tools",
         "policy.trying.simulate",
         "policy.explaining.prose",
         "policy.explaining.verdict",

@@ -10,7 +10,7 @@ from msgspec import to_builtins
 
 from assent.cli.commands import run
 from assent.node import Coordinator
-from cluster.admin.status_replies import Complaint, CoordinatorStatus
+from cluster.admin.control.status_replies import Complaint, CoordinatorStatus
 from cluster.errors import PeerError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer, Reply

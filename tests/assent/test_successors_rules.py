@@ -15,9 +15,9 @@ from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
 from assent.cli.joining.entering import _policy_words
 from assent_migrations.ready_policies import as_in_14
-from cluster.admin.member_reviews import ChangeReview
-from cluster.admin.node_changes import node_change
-from cluster.admin.requests import GetBackup
+from cluster.admin.control.requests import GetBackup
+from cluster.admin.members.member_reviews import ChangeReview
+from cluster.admin.members.node_changes import node_change
 from cluster.errors import UsageError
 from cluster.features.pairing import ready_policies
 from cluster.features.pairing.newcomer_policies import compared_at
@@ -28,7 +28,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.io.settings.payees import without_payee
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees, NotedRange
+from cluster.protocol.messages.changes.device_notes import DeviceNote, NotedPayees, NotedRange
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.device_notes import sign_note
 from cluster.signer.judge.noted_policy import noted_policy

@@ -18,7 +18,7 @@ from assent._client.channels.loop_secrets import LoopSecrets
 from chain.source import ChainFault, NoEvidence
 from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.io.walletdb.backends import connect_backends, split_backends
-from cluster.protocol.records.loop_outs import LoopOffer
+from cluster.protocol.records.client.loop_outs import LoopOffer
 from lightning.bolt3.tx import Output
 from tests.chain.test_servers import caught_up, electrum, pytestmark, rpc  # noqa: F401
 

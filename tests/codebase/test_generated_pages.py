@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from assent.cli.command_table import GROUPS
-from cluster.process.config import parse_config
+from cluster.process.settings.config import parse_config
 from policy.profile.tree import Fields
 from tools import (
     auditing_doc,

@@ -44,8 +44,8 @@ OPTIONAL = (
     "cluster.protocol.evidence",
     "cluster.protocol.members.channel_changes",
     "cluster.protocol.oracles",
-    "cluster.protocol.records.channel_payloads",
-    "cluster.protocol.records.payments",
+    "cluster.protocol.records.channel.channel_payloads",
+    "cluster.protocol.records.client.payments",
     "frost.locks",
     "frost.nested",
     "lightning",
@@ -55,8 +55,8 @@ OPTIONAL = (
     "policy.judging.uncertain",
     "policy.linting",
     "policy.trying",
-    "taproot.message_proofs",
-    "taproot.message_text",
+    "taproot.messages.message_proofs",
+    "taproot.messages.message_text",
 )
 
 # The `assent` script, which also writes the file of each loaded module to argv[1] when the process exits.

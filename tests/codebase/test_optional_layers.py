@@ -16,7 +16,7 @@ BELOW_IT = (
     "assent._client.channels.apps",
     "assent._client.channels.invoices.unstored",
     "assent._client.tokens.connections",
-    "cluster.features.channels.host.unstored",
+    "cluster.features.channels.host.receiving.unstored",
     "cluster.features.channels.protocol.unstored",
 )
 

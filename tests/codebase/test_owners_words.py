@@ -20,12 +20,12 @@ PEER_FAULTS = {"BadMessage", "WrongParty"}
 
 FOR_EXPERTS = (
     # The commands `roster`, `init` and `quarantine`, and the format of their files.
-    "assent/cli/setup.py",
-    "assent/cli/quarantine.py",
+    "assent/cli/by_hand/setup.py",
+    "assent/cli/emergency/quarantine.py",
     "assent/_device/directory/roster.py",
     "cluster/protocol/roster/",
     # Audits, evidence, logs and metrics.
-    "assent/cli/evidence.py",
+    "assent/cli/emergency/evidence.py",
     "assent/_device/auditing/",
     "assent/_device/node_log/",
     "assent/_device/monitoring/catalogue.py",
@@ -38,7 +38,7 @@ FOR_EXPERTS = (
     "policy/explaining/channel",
     "policy/explaining/reference",
     "policy/judging/registry.py",
-    "policy/judging/when_people.py",
+    "policy/judging/when/when_people.py",
     # What is on paper, or has a published hash, and the tag of a key.
     "assent/standalone/",
     "cluster/devices/backup_sheet.py",

@@ -21,7 +21,7 @@ from assent.cli.commands import run
 from cluster.features.channels.host.peers import Peers
 from cluster.features.channels.host.ports import Received, Send
 from cluster.features.channels.process.peer_links import PeerLinks
-from cluster.features.channels.protocol.orders import Orders
+from cluster.features.channels.protocol.members.orders import Orders
 from cluster.features.channels.protocol.reports import Replies
 from cluster.io.storage.store import Store
 from cluster.io.transport import CoordinatorLinks, NodeLinks

@@ -14,8 +14,8 @@ from e2e.channel_cut_launcher import Cutter
 
 from assent.cli.commands import run
 from cluster.features.channels.host.wallet import HostedWallet
-from cluster.features.channels.protocol.orders import AskLog, CatchUp, Orders
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
+from cluster.features.channels.protocol.members.orders import AskLog, CatchUp, Orders
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind

@@ -11,7 +11,7 @@ from assent.__main__ import main
 from assent._device.processes import program
 from cluster.coordinator.catch_up import CatchUpHandler
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.stop_gate import StopGate
+from cluster.coordinator.signing.stop_gate import StopGate
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.table import RULES, Sort
 from cluster.protocol.messages.kinds import Kind

@@ -11,7 +11,7 @@ from e2e.offline_device import Safe, joins
 from e2e.test_air_gapped_signer import at_home
 from e2e.test_inbox_air_gapped import typed
 
-from taproot.message_proofs import verify_message
+from taproot.messages.message_proofs import verify_message
 
 TEXT = "I control this address. \n\nLimit: 5_000_000sat"
 ROWS = "     1 | “I control this address. ”\n     2 | “”\n     3 | “Limit: 5_000_000sat”\n"

@@ -11,8 +11,8 @@ from worlds.spends import STRANGER
 from assent._client.signing.closing import record_closed, report_receipts
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.process.device_snapshots import NEEDED, write_snapshot
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.records.own import WithdrawalsSigned
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.records.client.own import WithdrawalsSigned
 
 
 @pytest.fixture(scope="module")

@@ -18,8 +18,8 @@ from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from bench.flood import flood, flooder_words
-from bench.process import resident_mib
+from bench.signers.flood import flood, flooder_words
+from bench.signers.process import resident_mib
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import opened

@@ -7,7 +7,7 @@ from pathlib import Path
 from e2e.joined import Devices, root_of
 from worlds.socks import proxy
 
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 NAME = f"{'b3' * 28}.onion"
 

@@ -19,7 +19,7 @@ from assent.demo.regtest import RegtestChain
 from chain.source import ChainTx
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 
 PASSPHRASE = f"the passphrase of {CLIENT}"
 

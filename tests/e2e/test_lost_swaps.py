@@ -13,7 +13,7 @@ from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.protocol.wallets.backup import read_backup
 from cluster.protocol.wallets.backup_swaps import swaps_in
-from taproot.swaps import write_swap
+from taproot.lightning.swaps import write_swap
 
 NODES = ("home", "phone", "offline")
 

@@ -18,8 +18,8 @@ from assent._client.addresses.lanes import without_lane
 from cluster.devices.client_wallets import Proposed
 from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from taproot import Network, address_to_script
 
 RESCUE, PAYEE = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4", "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"

@@ -23,7 +23,7 @@ import assent
 from assent.cli.prove.proving import asking_of
 from assent.demo.local_cluster import CLIENT, COORDINATOR, free_port
 from cluster.process.device_connection import now
-from taproot.message_proofs import verify_message
+from taproot.messages.message_proofs import verify_message
 
 pytestmark = [pytest.mark.ordered, needs_btcd]
 

@@ -18,7 +18,7 @@ from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.admin.member_files import write_members_file
+from cluster.admin.members.member_files import write_members_file
 from taproot import read_spend
 
 SEATS = {"node0": "node0", "node1": "new1", "node2": "node2", "office": "office"}

@@ -13,9 +13,9 @@ from worlds.waiting import eventually
 
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import NodeBackend
-from cluster.process.config import read_config, write_config
-from cluster.process.config_edit import store_chain, store_gateway
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.settings.config import read_config, write_config
+from cluster.process.settings.config_edit import store_chain, store_gateway
+from cluster.process.settings.gateway_config import GatewayConfig
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.wallets.backup import write_backup
 from cluster.protocol.wallets.backup_channels import settings_in

@@ -15,7 +15,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.errors import Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
-from cluster.protocol.requests.wallet_payloads import GetToken, Token
+from cluster.protocol.requests.service.wallet_payloads import GetToken, Token
 
 NODES = dict.fromkeys(("home", "branch"), POLICY)
 PARTIES = {

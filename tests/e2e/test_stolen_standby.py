@@ -13,7 +13,7 @@ from assent._client.stored_log.role import Role, read_role
 from assent._device.renewal.client_plan import read_plan
 from cluster.io.storage.files import write_private
 from cluster.process.party import own_identity_beside
-from cluster.protocol.requests.wallet_payloads import GetToken, Token
+from cluster.protocol.requests.service.wallet_payloads import GetToken, Token
 
 # ruff: noqa: F811 -- fixtures
 

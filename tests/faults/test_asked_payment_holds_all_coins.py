@@ -9,7 +9,7 @@ from worlds.spends import RESCUE
 
 from assent.cli.commands import run
 from cluster.errors import Waiting
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from taproot import Network, script_to_address
 
 AWAY = ("pay", "--all", script_to_address(RESCUE, Network.REGTEST), "--fee", "2sat/vB")

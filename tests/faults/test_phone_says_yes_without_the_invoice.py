@@ -20,8 +20,8 @@ from worlds.swaps import invoice, locking, swap_for, without_proof
 from cluster.errors import ClusterError, StateError
 from cluster.features.phone.device.host import Journal
 from cluster.features.phone.device.node import ANCHOR, AnchorRecord
-from cluster.features.phone.device.paying import Paying
-from cluster.features.phone.device.wallet_acts import Draft
+from cluster.features.phone.device.wallet.paying import Paying
+from cluster.features.phone.device.wallet.wallet_acts import Draft
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import Head
@@ -39,7 +39,7 @@ def anchored(world, records, things):
 
 @pytest.fixture(autouse=True)
 def _impatient_and_anchored(monkeypatch):
-    monkeypatch.setattr("cluster.features.phone.device.paying.PATIENCE_MS", 200)
+    monkeypatch.setattr("cluster.features.phone.device.wallet.paying.PATIENCE_MS", 200)
     monkeypatch.setattr("money.test_phone_remembers.Journal", anchored)
 
 

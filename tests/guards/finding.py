@@ -14,7 +14,7 @@ PLACES = (
     "cluster/protocol/requests",
     "cluster/protocol/roster",
     "taproot/reading",
-    "taproot/message_*",
+    "taproot/messages/message_*",
     "lightning/log",
 )
 OFF = 2

@@ -13,15 +13,15 @@
 "cluster/features/channels/signer/fellows.py receive: not isinstance(message.body, ChannelPayload)":
   The condition before it lets only the kind CHANNEL_FELLOW through, and `_decode` in
   cluster/protocol/messages/codec.py decodes every body of that kind as a ChannelPayload.
-"cluster/features/channels/signer/payment_quorums.py _read: not is_member":
+"cluster/features/channels/signer/paying/payment_quorums.py _read: not is_member":
   The call of `read_verdict` has already refused the same sender, in `_check_subject` of
   cluster/protocol/requests/approvals.py, because the wallet's charter and its group have the same members.
-"cluster/features/channels/signer/payments.py _parse: not isinstance(message.body, Request)":
+"cluster/features/channels/signer/paying/payments.py _parse: not isinstance(message.body, Request)":
   Every message comes from `_open` in the same file, which takes only the kind REQUEST, and `_decode` in
   cluster/protocol/messages/codec.py decodes every body of that kind as a Request.
 
 # The protocol's messages, requests and members.
-"cluster/protocol/requests/draft_checks.py check_conflict: txid is None": The next condition in `check_conflict`, `txid not in rivals`, raises the same error for None, because every key of `rivals` is a string.
+"cluster/protocol/requests/service/draft_checks.py check_conflict: txid is None": The next condition in `check_conflict`, `txid not in rivals`, raises the same error for None, because every key of `rivals` is a string.
 "cluster/protocol/members/attempt.py link: len({author for author, _, _ in self.of_kind(Certified)}) < len(self.target.holders)": >-
   It only saves verifying signatures, since the next condition in `link` returns None unless every holder has a valid
   certificate among the same statements.

@@ -4,10 +4,15 @@ import time
 
 from msgspec.structs import replace
 
-from cluster.features.phone.device.known_channels import KnownChannels
-from cluster.protocol.requests.channel_payloads import ChannelsShown, ChannelWalletShown
-from cluster.protocol.requests.channel_results import Channel, ChannelMember, ChannelWallet, ChannelWarning
-from cluster.protocol.requests.wallet_results import ChannelFunds
+from cluster.features.phone.device.wallet.known_channels import KnownChannels
+from cluster.protocol.requests.service.channel_payloads import ChannelsShown, ChannelWalletShown
+from cluster.protocol.requests.service.channel_results import (
+    Channel,
+    ChannelMember,
+    ChannelWallet,
+    ChannelWarning,
+)
+from cluster.protocol.requests.service.wallet_results import ChannelFunds
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}' + "x" * 80
 

@@ -7,11 +7,11 @@ from msgspec.structs import replace
 from worlds import swaps
 from worlds.first_device import PAYMENT
 
-from cluster.features.phone.device.invoices import InvoiceActs
+from cluster.features.phone.device.wallet.invoices import InvoiceActs
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.records.payment_terms import InvoiceStage, PaymentKind, Status
-from cluster.protocol.requests import invoice_payloads as payloads
-from cluster.protocol.requests.payment_results import ChannelPayment, InvoiceProgress, PaymentInfo
+from cluster.protocol.records.client.payment_terms import InvoiceStage, PaymentKind, Status
+from cluster.protocol.requests.service import invoice_payloads as payloads
+from cluster.protocol.requests.service.payment_results import ChannelPayment, InvoiceProgress, PaymentInfo
 from taproot import Network
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}'

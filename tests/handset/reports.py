@@ -7,17 +7,17 @@ from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.first_device import PAYMENT
 
-from cluster.features.phone.device.payment_facts import overview_facts, payment_facts
+from cluster.features.phone.device.wallet.payment_facts import overview_facts, payment_facts
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.payment_results import (
+from cluster.protocol.requests.service.payment_results import (
     AttemptInfo,
     InvoiceProgress,
     NodeVerdict,
     OutputInfo,
     PaymentInfo,
 )
-from cluster.protocol.requests.wallet_payloads import Overview
-from cluster.protocol.requests.wallet_results import Balance, Freshness, HistoryEntry
+from cluster.protocol.requests.service.wallet_payloads import Overview
+from cluster.protocol.requests.service.wallet_results import Balance, Freshness, HistoryEntry
 
 NOW_S = int(time.time())
 TXID = "5e3a91c7" * 8

@@ -9,12 +9,12 @@ from assent._client.payments.results.paging import page_of_payments
 from assent.phone.lightning import DeviceLightning, answer_dashboard
 from assent.phone.tokens import Tokens
 from cluster.errors import ClusterError, StateError
-from cluster.features.phone.device import wallet_acts
-from cluster.features.phone.device.invoices import InvoiceActs
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet import wallet_acts
+from cluster.features.phone.device.wallet.invoices import InvoiceActs
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.protocol.inputs.forms import error_reply
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.phone_requests import PhoneRequest, expect
+from cluster.protocol.requests.service.phone_requests import PhoneRequest, expect
 from taproot import Network
 
 

@@ -20,14 +20,14 @@ from msgspec import convert
 from msgspec.json import encode as encode_json
 from worlds.nodes import NodeWorld
 
-from cluster.admin.member_edits import suspended_by
-from cluster.admin.member_reviews import own_policies, review_of
+from cluster.admin.control.member_edits import suspended_by
+from cluster.admin.members.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.features.phone.device.chosen_files import review_files_at
 from cluster.features.phone.device.members import still_held
-from cluster.features.phone.device.payment_facts import stages
-from cluster.features.phone.device.wallet_acts import GetStages
+from cluster.features.phone.device.wallet.payment_facts import stages
+from cluster.features.phone.device.wallet.wallet_acts import GetStages
 from cluster.protocol.inputs.forms import error_reply
 from cluster.protocol.messages.codec import encode
 from phone.build.shell import OVERLAY

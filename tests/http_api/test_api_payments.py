@@ -15,7 +15,7 @@ from worlds.paper_service import ServedPocket
 from worlds.served import FRIEND
 from worlds.suppliers import ACME
 
-from cluster.admin.payee_requests import PayeeNames
+from cluster.admin.control.payee_requests import PayeeNames
 
 
 @pytest.fixture

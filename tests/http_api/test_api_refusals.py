@@ -14,7 +14,7 @@ from assent._client.tokens.tokens import revoke_token
 from assent.http import limits
 from assent.http.routes import ROUTES
 from cluster.errors import StorageFault
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.tokens import Scope
 
 MAINNET = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
 UNKNOWN = "0" * 32

@@ -19,7 +19,7 @@ from worlds.stripped import strip
 from worlds.waiting import PATIENCE_S
 from worlds.whole_export import entries_of
 
-from assent._client.channels import history
+from assent._client.channels.accounting import history
 from assent._client.channels.stored_capacity import read_totals
 from assent._client.payment_state.ledger import Ledger
 from assent._client.stored_log.uploader import forget_uploader
@@ -27,13 +27,13 @@ from assent._client.tokens.connections import AppLimits, Connections, create_con
 from assent._client.tokens.tokens import TokenOrder, revoke_token
 from assent.http.nwc import paying, transactions
 from assent.http.nwc.methods import Methods
-from cluster.admin.request_details import requester_says
+from cluster.admin.signing.request_details import requester_says
 from cluster.errors import StateError
-from cluster.process.config_edit import store_state_store
 from cluster.process.party import opened
+from cluster.process.settings.config_edit import store_state_store
 from cluster.protocol.keys.seed import Seed
-from cluster.protocol.records.payments import ChannelResultRecord
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.payments import ChannelResultRecord
+from cluster.protocol.records.client.tokens import Scope
 from cluster.signer.node.owner_commands import Answer, Freeze
 from lightning.invoices import read_payable
 
@@ -436,7 +436,7 @@ def test_an_error_after_the_commit_is_never_reported_as_failed(apps, cluster, mo
 
     text, preimage = cluster.peer_invoice(5_000)
     with monkeypatch.context() as patch:
-        patch.setattr("assent._client.payment_state.tables._index_payment", fail)
+        patch.setattr("assent._client.payment_state.database.tables._index_payment", fail)
         assert (apps.pay(text), apps.pay(text), apps.call("lookup_invoice", invoice=text)) == (
             None,
             None,

@@ -38,7 +38,7 @@ from assent.http.public import server
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.tokens import Scope
 
 Patch = pytest.MonkeyPatch
 

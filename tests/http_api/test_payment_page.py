@@ -11,7 +11,7 @@ import pytest
 from worlds.paywall import SETTINGS, Reader, attribute, link_on, paywall, polling
 
 from cluster.errors import PeerError, Refused
-from cluster.features.channels.protocol.receivable import Shortfall
+from cluster.features.channels.protocol.clients.receivable import Shortfall
 from cluster.protocol.inputs.lnurl import read_lnurl
 
 TIPS = "/.well-known/lnurlp/tips"

@@ -26,8 +26,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened, unseal_seed
+from cluster.protocol.records.client.own import BehindSign, ClientBehind
 from cluster.protocol.records.journal import CopyConfirmed
-from cluster.protocol.records.own import BehindSign, ClientBehind
 from cluster.protocol.wallets.backup import read_backup, write_backup
 
 CLIENT = DataDir(Path("client"), "regtest")

@@ -18,7 +18,7 @@ from profiles.shipped import NAMES, texts
 from signers.reshare_runs import first, forge, hosts
 
 from cluster.features.phone.device.selfcheck import check_answers
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.io.settings.files import parse_settings, profile_of_texts
 from cluster.io.settings.time_zones import _names, zone_of
 from cluster.protocol.inputs.lnurl import read_lnurl
@@ -30,7 +30,7 @@ from policy.explaining.prose import explain_profile
 from policy.trying.golden import run_cases
 from taproot import Network, address_to_script, require_c_backend
 from taproot.descriptors import branch_scripts
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 from taproot.scripts import describe_script
 from taproot.uri import read_link
 
@@ -116,9 +116,9 @@ def addresses() -> Answers:
 
 def forms() -> Answers:
     """The modules that the acts for paying import late."""
+    from cluster.admin.control.refusals import Overruled, Transfer
     from cluster.admin.payment_links import payment_link
-    from cluster.admin.refusals import Overruled, Transfer
-    from cluster.features.phone.device.stored_alarms import AlarmsRecord, msgpack
+    from cluster.features.phone.device.wallet.stored_alarms import AlarmsRecord, msgpack
     from cluster.protocol.payees.shown import Payment
     from policy.explaining.asking import asked_because
 

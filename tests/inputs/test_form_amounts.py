@@ -5,7 +5,7 @@ import pytest
 from worlds.btcd import MINER
 
 from cluster.errors import UsageError
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.protocol.inputs.forms import error_reply, form_sats
 from taproot import Network
 

@@ -9,7 +9,8 @@ from worlds.offers import Issuer, blinded_invoice, forged
 from assent.cli.commands import run
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import read_destination
-from taproot import Network, offer_invoices, offers
+from taproot import Network
+from taproot.lightning import offer_invoices, offers
 
 SHOP = Issuer("shop\x1b[2J\nproven   all")
 OFFER = SHOP.offer(1_500, expires_s=1_600_000_000)

@@ -15,7 +15,7 @@ from assent._client.parsing.payees import Payee, read_payees
 from assent._client.parsing.values import intended_payment
 from assent._device.policies.allow_payee import parse_payee
 from cluster.errors import UsageError
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.policy_payees import read_grant_payee
 from taproot import Network, address_to_script, script_to_address

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.strict_yaml import SettingsError
-from cluster.process.config import parse_config
+from cluster.process.settings.config import parse_config
 
 CONFIG = "version: 1\nrole: node\nname: home\nnetwork: regtest\nalways_ask: true\nopen_requests: 50\n"
 POLICY = (Path(__file__).parents[2] / "configs" / "home.yaml").read_text(encoding="utf-8")

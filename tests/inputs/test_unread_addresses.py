@@ -13,7 +13,7 @@ from assent._client.parsing.payees import listed_payees, read_payees, uploaded_p
 from assent._device.policies.allow_payee import parse_payee
 from cluster.errors import UsageError
 from cluster.features.phone.device.chosen_files import review_files
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.io.settings.payee_files import parse_payees, with_payee_lists
 from cluster.protocol.inputs import unread_addresses
 from taproot import Network, address_to_script, script_to_address

@@ -12,7 +12,7 @@ from assent.demo.local_cluster import COORDINATOR, NETWORK
 from cluster.features.channels.host.records import HostRecords
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
-from cluster.protocol.records.channels import ChannelHostRecord
+from cluster.protocol.records.channel.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
 
 RECONNECTIONS = int(os.environ.get("ASSENT_CHANNEL_RECONNECTIONS", "6"))

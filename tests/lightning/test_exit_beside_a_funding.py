@@ -5,7 +5,7 @@ from worlds import channel_cluster as worlds
 from worlds.lnd import Lnd, confirm
 
 from assent.demo.local_cluster import CLIENT
-from policy.judging.channel_tags import EXIT_COIN
+from policy.judging.lightning.channel_tags import EXIT_COIN
 
 pytestmark = pytest.mark.lnd
 

@@ -22,7 +22,7 @@ from worlds.publisher import ARTICLE, write_pages
 
 from assent._client.settings.service_config import service_file
 from assent.node import Node
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = [pytest.mark.lnd]

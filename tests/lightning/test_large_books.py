@@ -11,13 +11,13 @@ from worlds.channel_log import World
 from worlds.nested import fresh
 from worlds.world import TestIdentity
 
-from assent._client.channels.book_copies import BookCopies
-from assent._client.channels.books import allowed_bits
 from assent._client.channels.dealing import streaming
 from assent._client.channels.dealing.files import check_disk, finish, opened_book, unfinished_book
 from assent._client.channels.dealing.sizes import BookSize, file_bytes, size_for
+from assent._client.channels.opening.book_copies import BookCopies
+from assent._client.channels.opening.books import allowed_bits
 from cluster.errors import Refused, StateError, UsageError
-from cluster.features.channels.protocol.requests import BookPiece, Status
+from cluster.features.channels.protocol.clients.requests import BookPiece, Status
 from curve import SecretScalar
 from frost.locks import unlock_alone
 from lightning.bolt3 import shachain

@@ -7,7 +7,7 @@ from worlds.ports import free_port
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.admin.channel_requests import UseSettings
+from cluster.admin.control.channel_requests import UseSettings
 from cluster.errors import AuthenticationError
 
 pytestmark = pytest.mark.lnd

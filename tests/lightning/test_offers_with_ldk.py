@@ -13,7 +13,7 @@ from worlds.ports import free_port
 
 import assent
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 
 pytestmark = [pytest.mark.ordered, pytest.mark.lnd, pytest.mark.skipif(bool(missing()), reason=missing())]
 

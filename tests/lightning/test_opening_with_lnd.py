@@ -6,7 +6,7 @@ from worlds.lnd import TAPROOT, Lnd, confirm
 from worlds.ports import free_port
 
 from assent.demo.local_cluster import CLIENT
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 
 pytestmark = [pytest.mark.ordered, pytest.mark.lnd]
 

@@ -28,8 +28,8 @@ from assent._client.settings.service_config import service_file
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.host_requests import SetAddress
-from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.protocol.clients.host_requests import SetAddress
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Request
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
 from cluster.process.party import opened, unseal_seed

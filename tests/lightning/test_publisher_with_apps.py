@@ -15,7 +15,7 @@ from worlds.lnd import LndError, until
 from worlds.publisher import ARTICLE, SCOOP, WELCOME, hash_of, publisher
 
 from assent.demo.local_cluster import COORDINATOR
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 
 MISSING = ldk_network.missing() or lightning_apps.missing()
 pytestmark = [pytest.mark.ordered, pytest.mark.lnd, pytest.mark.skipif(bool(MISSING), reason=MISSING)]

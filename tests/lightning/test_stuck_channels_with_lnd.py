@@ -9,7 +9,7 @@ from worlds.lnd import Lnd, confirm
 from worlds.prometheus import values_in
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.features.channels.protocol.ability import LONG_BLOCKS
+from cluster.features.channels.protocol.clients.ability import LONG_BLOCKS
 
 pytestmark = [pytest.mark.ordered, pytest.mark.lnd, pytest.mark.patient]
 

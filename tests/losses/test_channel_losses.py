@@ -11,21 +11,23 @@ from worlds.channel_members import made
 from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 
-from cluster.features.channels.protocol.host_requests import RecoverChannels, SetAddress
+from cluster.features.channels.protocol.clients.host_requests import RecoverChannels, SetAddress
 
 TESTS_OF_LOSS = {
-    "one member's disk or anchor file": ["tests/cluster/features/channels/host/test_host_returns.py"],
+    "one member's disk or anchor file": [
+        "tests/cluster/features/channels/host/recovery/test_host_returns.py"
+    ],
     "a member and its seed phrase": ["test_a_lost_member_is_replaced_and_the_new_shares_close_by_force"],
     "the records of two members of three or four": [
         "test_two_lost_members_cannot_exit_but_have_the_peer_close_and_sweep"
     ],
     "every disk": [
-        "tests/cluster/features/channels/host/test_all_records_lost.py",
+        "tests/cluster/features/channels/host/recovery/test_all_records_lost.py",
         "tests/money/test_recovering_own_closes.py",
         "tests/lightning/test_recovery_with_lnd.py",
     ],
-    "the host": ["tests/cluster/features/channels/host/test_new_host.py"],
-    "every coordinator": ["tests/cluster/features/channels/signer/test_members_alone.py"],
+    "the host": ["tests/cluster/features/channels/host/recovery/test_new_host.py"],
+    "every coordinator": ["tests/cluster/features/channels/signer/fellowship/test_members_alone.py"],
     "the host and one member of four": ["tests/lightning/test_bad_day_with_lnd.py"],
     "a member's backend": ["tests/lightning/attacks/test_attack_frozen_view.py"],
     "the client's wallet database": [
@@ -40,7 +42,7 @@ TESTS_OF_LOSS = {
         "test_a_client_names_a_host_and_gives_it_the_book_and_an_unpaid_invoice",
         "test_every_quorum_exits_without_nonces_book_or_peer",
     ],
-    "a book's last secrets": ["tests/cluster/features/channels/host/test_host_own_closes.py"],
+    "a book's last secrets": ["tests/cluster/features/channels/host/closing/test_host_own_closes.py"],
     "the dealer": [
         "test_without_the_client_that_dealt_its_book_a_channel_is_paid_and_its_owners_close_it",
         "test_a_signer_that_knows_only_the_key_deals_a_book",

@@ -18,8 +18,8 @@ from worlds.waiting import PATIENCE_S
 
 from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.named_amounts import typed_parts
-from cluster.process.config import read_config
-from cluster.process.gateway_config import GatewayConfig, app_gateway_at
+from cluster.process.settings.config import read_config
+from cluster.process.settings.gateway_config import GatewayConfig, app_gateway_at
 
 
 def policy_of(handset: Handset) -> dict[str, str]:

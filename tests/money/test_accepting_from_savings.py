@@ -8,8 +8,8 @@ from worlds.channels import ADDRESS
 from worlds.homely import PASS
 
 from assent._client.syncing.state import SyncedWallet
-from cluster.features.channels.host.inviting import Inviter
-from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.accepting.inviting import Inviter
+from cluster.features.channels.host.log.members import Members
 
 RESERVE_SATS = 170_218
 FROM = ("--from", "vault")
@@ -61,7 +61,7 @@ def test_a_script_moves_nothing_at_a_high_rate_that_the_host_names(saver, monkey
 def at_a_terminal(monkeypatch, answers):
     monkeypatch.setattr("assent.cli.channel.accepting.is_started_by_hand", lambda: True)
     monkeypatch.setattr("assent.cli.channel.accepting.has_person", lambda call: True)
-    monkeypatch.setattr("assent.cli.call.PassphraseSource.asks", True)
+    monkeypatch.setattr("assent.cli.common.call.PassphraseSource.asks", True)
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("click.prompt", lambda *_, **__: answers.pop(0))
     monkeypatch.setattr(Inviter, "_listen", lambda inviter, asked: iter(()))

@@ -13,7 +13,7 @@ from worlds.paper_money import Pocket, a_home
 
 from assent._client.addresses.addresses import NewAddress, address_at, address_for_key
 from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.payment_state.address_keys import key_of_address
+from assent._client.payment_state.database.address_keys import key_of_address
 from assent._client.payment_state.ledger import Ledger
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore

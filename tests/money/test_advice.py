@@ -14,8 +14,8 @@ from assent._client.syncing import state
 from assent._device.checks import doctor
 from assent._device.settings.regtest import use_private_chain
 from assent.cli.commands import run
+from assent.cli.common.output import Output
 from assent.cli.money.results import print_preview
-from assent.cli.output import Output
 from chain.source import ChainFault
 from cluster.errors import Refused, Waiting
 from cluster.io.storage.datadir import DataDir

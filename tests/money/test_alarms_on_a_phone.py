@@ -2,7 +2,7 @@
 
 from worlds.phone_app import PhoneApp
 
-from cluster.protocol.records.sources import UnrequestedSpend
+from cluster.protocol.records.signer.sources import UnrequestedSpend
 
 
 def test_a_spend_without_a_request_reaches_the_phone(tmp_path, monkeypatch, capsys):

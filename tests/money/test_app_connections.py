@@ -27,8 +27,8 @@ from assent._client.tokens.tokens import TokenStore, read_tokens, reissue_tokens
 from assent.events import ignore
 from assent.http.public.server import ValidLinks, serving_public
 from cluster.errors import AuthenticationError, UsageError
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import Progress
+from cluster.features.channels.protocol.clients.payments import Progress
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.io.storage.files import write_private
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import IdentityKey
@@ -123,7 +123,7 @@ def test_the_code_scans_and_is_drawn_only_on_a_terminal(purse, monkeypatch, tmp_
 
 
 def test_what_cannot_work_is_refused_before_the_passphrase(purse, monkeypatch):
-    monkeypatch.delattr("assent.cli.call.Call.unlock")
+    monkeypatch.delattr("assent.cli.common.call.Call.unlock")
     for words, exit_code, code in (
         ("--nwc --wallet vault", 3, "no-channel-wallet"),
         ("--nwc --scope metrics", 2, "invalid-scope"),

@@ -23,12 +23,12 @@ from assent._client.settings.service_config import HttpConfig
 from assent.http.server import serving_http
 from assent.service.devices import DeviceRequests
 from cluster.errors import Waiting
-from cluster.features.phone.device.payment_facts import payment_details
+from cluster.features.phone.device.wallet.payment_facts import payment_details
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.payments import StopReason, StopRecord
-from cluster.protocol.requests.phone_requests import Result, read_result
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.records.client.payments import StopReason, StopRecord
+from cluster.protocol.requests.service.phone_requests import Result, read_result
+from cluster.protocol.requests.service.wallet_payloads import (
     ConfirmDraft,
     DraftCancel,
     DraftTransfer,

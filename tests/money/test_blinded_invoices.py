@@ -6,7 +6,7 @@ from worlds.channel_members import HOST
 from worlds.offers import blinded_invoice
 
 from assent._client.channels.news_line import news_line
-from cluster.features.channels.protocol.payments import AskInvoices
+from cluster.features.channels.protocol.clients.payments import AskInvoices
 
 
 @pytest.fixture

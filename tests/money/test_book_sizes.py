@@ -11,7 +11,7 @@ from worlds.channel_savings import Saver, Unopened
 from worlds.channels import ADDRESS
 
 from cluster.errors import Refused, StateError, UsageError
-from cluster.features.channels.host.proposals import free_books
+from cluster.features.channels.host.opening.proposals import free_books
 from cluster.features.channels.process.book_files import BookFiles
 from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts
@@ -68,14 +68,14 @@ def test_a_full_disk_at_the_host_is_said_before_any_dealing(saver, tmp_path, mon
     monkeypatch.setattr(
         "shutil.disk_usage", lambda path: SimpleNamespace(free=0 if path.parent == host else 10**12)
     )
-    monkeypatch.delattr("assent._client.channels.books.deal_into")
+    monkeypatch.delattr("assent._client.channels.opening.books.deal_into")
     for words in (("deal",), ("accept", "127.0.0.1:9735")):
         assert "free 51 MB there" in saver.channel(*words, fails=Refused.exit_code)["error"]["text"]
 
 
 @pytest.mark.parametrize(("ready", "asked"), [("9", "10"), ("10", "9")])
 def test_an_opening_takes_the_book_of_its_size(saver, monkeypatch, ready, asked):
-    monkeypatch.setattr("cluster.features.channels.protocol.books.DEFAULT_BITS", 9)
+    monkeypatch.setattr("cluster.features.channels.protocol.clients.books.DEFAULT_BITS", 9)
     for bits in (ready, "9"):
         saver.channel("deal", "--bits", bits)
     saver.open("--bits", asked)
@@ -84,7 +84,7 @@ def test_an_opening_takes_the_book_of_its_size(saver, monkeypatch, ready, asked)
 
 def test_an_offer_takes_a_large_book_only_if_that_is_reserved_for_it(saver, monkeypatch):
     for name in ("DEFAULT_BITS", "MAX_SMALL_BITS"):
-        monkeypatch.setattr(f"cluster.features.channels.protocol.books.{name}", 9)
+        monkeypatch.setattr(f"cluster.features.channels.protocol.clients.books.{name}", 9)
     cluster, stranger = saver.cluster, b"\2" * 33
     saver.channel("deal", "--bits", "10")
     cluster.connect()

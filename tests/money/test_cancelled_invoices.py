@@ -14,9 +14,9 @@ from assent._client.channels.invoices.invoices import InvoiceWish, cancel_invoic
 from assent.phone.lightning import DeviceLightning
 from assent.service.delivery.notices import event_notice
 from cluster import errors
-from cluster.features.channels.protocol.orders import NOT_READY, Propose, Refused
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.protocol.requests.invoice_payloads import CancelInvoice, MakeInvoice
+from cluster.features.channels.protocol.members.orders import NOT_READY, Propose, Refused
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
+from cluster.protocol.requests.service.invoice_payloads import CancelInvoice, MakeInvoice
 from lightning.invoices import read_payable
 from lightning.log.steps import Accept
 from lightning.onion.codes import Code

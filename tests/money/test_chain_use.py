@@ -15,8 +15,8 @@ from assent.cli.money.backend_urls import Credentials, backends_of
 from chain.source import Step
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.process.config import Config, parse_config, read_config, write_config
-from cluster.process.config_edit import store_chain
+from cluster.process.settings.config import Config, parse_config, read_config, write_config
+from cluster.process.settings.config_edit import store_chain
 from taproot import Network
 
 BLOCKS = a_long_chain([b"\x51\x20" + b"\x09" * 32] * 3)

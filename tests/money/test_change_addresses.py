@@ -11,7 +11,7 @@ from worlds.suppliers import ACME
 
 from assent._client.payment_state.channel_accounts import write_accounts
 from assent._client.payments.drafting.coins import classify
-from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.records.client.channel_accounts import AccountStage, ChannelAccountRecord
 from cluster.protocol.records.journal import UsedRecord
 from policy.judging.facts import WalletFacts
 from taproot import CHANGE, OWN_INDEXES, OutPoint, PublicWallet, WalletPath
@@ -171,7 +171,7 @@ def test_a_stored_payment_with_change_beyond_the_bound_is_drafted_again(tmp_path
     with monkeypatch.context() as before_the_upgrade:
         before_the_upgrade.setattr(PublicWallet, "own_indexes", range(OWN_INDEXES + 1))
         before_the_upgrade.setattr("assent._client.syncing.state.choose_change", lambda *_: OWN_INDEXES)
-        before_the_upgrade.setattr("assent._client.payment_state.machine.OWN_INDEXES", OWN_INDEXES + 1)
+        before_the_upgrade.setattr("assent._client.payment_state.rules.machine.OWN_INDEXES", OWN_INDEXES + 1)
         before_the_upgrade.setattr(
             "cluster.signer.judge.policy_judge.WalletFacts",
             lambda **facts: WalletFacts(**facts | {"gap_limit": OWN_INDEXES + 1}),

@@ -16,8 +16,8 @@ from assent._client.channels.invoices import invoicing
 from assent._client.channels.news_line import news_line
 from assent.service.channels import ChannelWorker
 from cluster.errors import Refused, UsageError, Waiting
-from cluster.features.channels.protocol.hosts import Appointment, approve
-from cluster.features.channels.protocol.payments import AskInvoices
+from cluster.features.channels.protocol.clients.payments import AskInvoices
+from cluster.features.channels.protocol.members.hosts import Appointment, approve
 
 
 @pytest.fixture

@@ -11,16 +11,16 @@ from worlds.channel_accounts import CHANNELS, CLOSES, HTLCS, Story
 from worlds.channel_members import HOST
 from worlds.homely import PASS
 
-from assent._client.channels.accounts import store_accounts
-from assent._client.payment_state.event_log import EventLog
+from assent._client.channels.accounting.accounts import store_accounts
+from assent._client.payment_state.events.event_log import EventLog
 from assent.phone.reports import overview
 from cluster.features.channels.host.money import Settlements
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS
 from cluster.features.channels.protocol.accounts import Settlement
-from cluster.features.phone.device.first_device import OVERVIEW, FirstDevice, OverviewRecord
+from cluster.features.phone.device.wallet.first_device import OVERVIEW, FirstDevice, OverviewRecord
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.channel_results import ChannelPhase
-from cluster.protocol.requests.wallet_payloads import Overview
+from cluster.protocol.requests.service.channel_results import ChannelPhase
+from cluster.protocol.requests.service.wallet_payloads import Overview
 from lightning.bolt3.tx import Input, Output, Tx
 from taproot import WalletPath
 

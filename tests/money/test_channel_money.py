@@ -14,7 +14,7 @@ from worlds.provider import Provider
 
 from assent._client.channels.invoices.invoices import InvoiceWish, create_invoices
 from assent._client.channels.payments.orders import channel_order
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
 from assent._client.payments.programs.accepting import Submission, accept
@@ -27,13 +27,13 @@ from assent.service.channels import drive_channels
 from assent.service.delivery.notices import event_notice
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import NoQuorum
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import Progress
+from cluster.features.channels.protocol.clients.payments import Progress
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.io.walletdb.sqlite_file import SqliteFile
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.records.client.tokens import Scope
 from cluster.protocol.records.table import read
-from cluster.protocol.records.tokens import Scope
 from cluster.protocol.requests.request_store import Quota
 from cluster.signer.node.owner_commands import Answer
 from lightning.gossip.loading import Loading

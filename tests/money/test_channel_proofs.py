@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from worlds import channel_log
 
 from assent._client.channels.payments.proofs import Proofs, result_records
-from assent._client.payment_state.by_channel import ByChannel
-from assent._client.payment_state.invoices import channel_status, is_channel_final
-from cluster.features.channels.protocol.payments import News, PaymentNews, Progress
+from assent._client.payment_state.rules.by_channel import ByChannel
+from assent._client.payment_state.rules.invoices import channel_status, is_channel_final
+from cluster.features.channels.protocol.clients.payments import News, PaymentNews, Progress
 from cluster.process.device_snapshots import _due_at_a_fixed_pace
-from cluster.protocol.records.payments import ChannelOrderRecord, ChannelRequestRecord, StopRecord
+from cluster.protocol.records.client.payments import ChannelOrderRecord, ChannelRequestRecord, StopRecord
 from lightning.log.certificates import certificate_of, sign_ack, sign_verdict
 from lightning.log.state import Payment, State
 from lightning.log.steps import CertifiedEntry, End, Entry, Lapsed

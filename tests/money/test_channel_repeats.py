@@ -6,7 +6,7 @@ import pytest
 from worlds.channel_client import Purse, lay_down
 from worlds.channel_members import HOST
 
-from assent._client.channels.forwards import ForwardWatch
+from assent._client.channels.accounting.forwards import ForwardWatch
 from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import (
@@ -17,9 +17,14 @@ from assent._client.channels.payments.driver import (
     key_of,
 )
 from assent._client.channels.payments.results import refresh_books
-from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.database.channel_index import Requested
 from cluster.features.channels.host.paying.arrivals import QUEUED_MS
-from cluster.features.channels.protocol.payments import AskForwards, AskInvoices, AskReceipts, PayInvoices
+from cluster.features.channels.protocol.clients.payments import (
+    AskForwards,
+    AskInvoices,
+    AskReceipts,
+    PayInvoices,
+)
 
 CHANNELS = ("--wallet", "channels")
 
@@ -85,7 +90,7 @@ def test_the_service_adds_no_request_to_an_unanswered_one(purse, sent_ms, kind):
 @pytest.mark.parametrize("kind", [PayInvoices, AskInvoices])
 def test_the_service_still_asks_a_host_that_was_silent_for_over_a_day(purse, sent_ms, kind, monkeypatch):
     day_ms = 3_000
-    monkeypatch.setattr("cluster.devices.inquiries.SEARCH_LIFE_MS", day_ms)
+    monkeypatch.setattr("cluster.devices.queries.inquiries.SEARCH_LIFE_MS", day_ms)
     begin(purse, kind)
     cluster, times = purse.cluster, sent_ms[kind]
     cluster.lie = lambda news: None if times and cluster.now.monotonic_ms < times[0] + 2 * day_ms else news

@@ -18,7 +18,7 @@ from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
 from lightning.values import MAX_HTLCS
 from lightning.views import ChannelView
-from policy.judging.exit_coins import exit_violations
+from policy.judging.lightning.exit_coins import exit_violations
 from taproot import Network, script_to_address
 
 RESERVE_SATS, EARNED_SATS = 170_218, 967_557

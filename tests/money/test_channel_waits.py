@@ -8,7 +8,7 @@ from money.test_channel_money import cluster, made, purse  # noqa: F401
 from worlds.channel_members import HOST
 
 from cluster import errors
-from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.protocol.clients.payments import PayTrouble
 
 # ruff: noqa: F811 -- fixtures
 

@@ -27,11 +27,11 @@ from assent.events import ignore
 from assent.phone.channels import MAX_CHANNELS_SHOWN, channels_shown
 from assent.service.devices import DeviceRequests
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.protocol.requests import MAX_SHOWN
+from cluster.features.channels.protocol.clients.requests import MAX_SHOWN
 from cluster.process.control_socket import ControlServer
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.bounds import MAX_SATS
-from cluster.protocol.requests.channel_payloads import ChannelsShown
+from cluster.protocol.requests.service.bounds import MAX_SATS
+from cluster.protocol.requests.service.channel_payloads import ChannelsShown
 from cluster.protocol.wallets.channel_wallet import TRUSTED
 from lightning.gossip.graph import Graph
 from lightning.views import Ending

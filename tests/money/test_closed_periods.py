@@ -24,10 +24,10 @@ from worlds.paper_loops import Looper, _adopt
 from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, sell, sign
 
-from assent._client.channels.movements import MovementWatch
+from assent._client.channels.accounting.movements import MovementWatch
 from assent._client.payment_state.loop_outs import all_loops
 from assent._client.settings.service_config import service_file
-from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
 
 # ruff: noqa: F811 -- fixtures

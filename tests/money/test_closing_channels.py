@@ -7,9 +7,9 @@ from worlds.channel_client import Hosted, Purse, lay_down
 from worlds.homely import PASS
 
 from chain.source import ChainFault, NoEvidence, NotTaken
-from cluster.features.channels.host import close_status
+from cluster.features.channels.host.closing import close_status
 from cluster.features.channels.process.broadcast_attempts import SURE_AFTER, Attempt, summarise
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
 from cluster.signer.node.owner_commands import Freeze
 from lightning.bolt3.tx import Input, Output, Tx
 
@@ -35,7 +35,7 @@ class Choosy(Hosted):
 @pytest.fixture
 def purse(request, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(Choosy, "push_msat", 1_000 * getattr(request, "param", 300_000))
-    monkeypatch.setattr("assent._client.channels.closing.FIRST_ANSWER_S", 5.0)
+    monkeypatch.setattr("assent._client.channels.closing.closing.FIRST_ANSWER_S", 5.0)
     monkeypatch.setattr(close_status, "ANSWER_MS", 4_000)
     return Purse(lay_down(tmp_path, monkeypatch, Choosy), tmp_path, monkeypatch, capsys)
 

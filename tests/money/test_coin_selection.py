@@ -13,8 +13,8 @@ from assent._client.signing.forecasts import Forecast
 from assent.phone.instructions import DeviceInstructions
 from cluster.errors import Waiting
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.records.payments import Role
-from cluster.protocol.requests.wallet_payloads import Drafted, DraftTransfer, Payee, QuoteFees
+from cluster.protocol.records.client.payments import Role
+from cluster.protocol.requests.service.wallet_payloads import Drafted, DraftTransfer, Payee, QuoteFees
 from taproot import Payment, WalletPath
 
 SAVER = [("old savings", 50_000_000), *(("exchange", 150_000 + 731 * n) for n in range(20))]

@@ -7,12 +7,12 @@ from money.test_channel_money import CHANNELS, books, cluster, made, purse  # no
 from worlds.channel_members import HOST
 from worlds.deleted_history import delete_history
 
-from assent._client.channels import history
-from cluster.features.channels.host.bookings import invoice_key
+from assent._client.channels.accounting import history
+from cluster.features.channels.host.status.bookings import invoice_key
 from cluster.io.settings.strict_yaml import SettingsError
-from cluster.process.config import parse_config, read_config, write_config
-from cluster.process.config_edit import store_keep_history
 from cluster.process.device_snapshots import NEEDED, write_snapshot
+from cluster.process.settings.config import parse_config, read_config, write_config
+from cluster.process.settings.config_edit import store_keep_history
 from lightning.log import deltas
 
 # ruff: noqa: F811 -- fixtures

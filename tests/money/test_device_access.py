@@ -22,13 +22,13 @@ from assent.service.devices import DeviceRequests
 from cluster.errors import Refused, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
-from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import opened
+from cluster.process.settings.config import Config, write_config
+from cluster.process.settings.gateway_config import GatewayConfig
 from cluster.protocol.records.table import read
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.invoice_payloads import QuoteSource
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.invoice_payloads import QuoteSource
+from cluster.protocol.requests.service.phone_requests import (
     PhoneRequest,
     Result,
     read_result,

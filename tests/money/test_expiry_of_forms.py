@@ -13,7 +13,7 @@ from worlds.suppliers import ACME
 
 from assent.ui.dashboard import Dashboard
 from cluster.errors import UsageError
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
 DAY_MS = 86_400_000
 TRANSFER = DraftTransfer((Payee(ACME, 9_000),), rate_kvb=2_000)

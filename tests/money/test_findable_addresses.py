@@ -20,7 +20,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
-from cluster.protocol.requests.wallet_payloads import GetToken, LaneGiven, TakeAddress
+from cluster.protocol.requests.service.wallet_payloads import GetToken, LaneGiven, TakeAddress
 from taproot import OWN_INDEXES, RECEIVE, Coin, OutPoint, Payment, WalletPath, build_psbt
 
 CLIENT = DataDir(Path("client"), "regtest")

@@ -20,18 +20,18 @@ from worlds.many_peers import Many
 from worlds.nested import fresh
 from worlds.two_channels import ManyChannels
 
-from assent._client.channels.accounts import store_accounts
-from assent._client.channels.health import health_of
+from assent._client.channels.accounting.accounts import store_accounts
 from assent._client.channels.route_hints import parse_hint
-from assent._client.payment_state.event_log import EventLog
+from assent._client.channels.status.health import health_of
+from assent._client.payment_state.events.event_log import EventLog
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.forwards import forward_totals
-from assent._client.payment_state.reporting import Reporter
 from assent._device.monitoring import wallet_samples
 from assent._device.monitoring.process_samples import channel_samples
 from assent.service.delivery.notices import event_notice
 from cluster.errors import Waiting
 from cluster.features.channels.admin.hosted import hosted_health
-from cluster.features.channels.protocol.route_terms import own_alias
+from cluster.features.channels.protocol.clients.route_terms import own_alias
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import Hint
@@ -158,7 +158,10 @@ def test_the_books_agree_at_every_entry_and_have_each_fee_once(story):
 
 def test_no_restart_or_lost_database_books_a_fee_twice(story, monkeypatch):
     world = story.cluster
-    for module in ("assent._client.channels.forwards", "cluster.features.channels.host.earnings"):
+    for module in (
+        "assent._client.channels.accounting.forwards",
+        "cluster.features.channels.host.forwarding.earnings",
+    ):
         monkeypatch.setattr(f"{module}.MAX_BATCH", 2)
     forward(story, 3)
     world.snapshot(HOST)
@@ -181,7 +184,10 @@ def test_no_restart_or_lost_database_books_a_fee_twice(story, monkeypatch):
 
 def test_the_host_deletes_only_booked_forwards_and_the_books_still_agree(story, monkeypatch):
     world = story.cluster
-    for module in ("assent._client.channels.forwards", "cluster.features.channels.host.earnings"):
+    for module in (
+        "assent._client.channels.accounting.forwards",
+        "cluster.features.channels.host.forwarding.earnings",
+    ):
         monkeypatch.setattr(f"{module}.MAX_BATCH", 2)
 
     def deleted():

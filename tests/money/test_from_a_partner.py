@@ -17,8 +17,8 @@ from assent.node import Node
 from cluster.admin.sessions import Sessions
 from cluster.errors import Refused, Waiting
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
-from cluster.protocol.requests.phone_requests import read_phone_request, write_result
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.phone_requests import read_phone_request, write_result
+from cluster.protocol.requests.service.wallet_payloads import (
     AddressTaken,
     ConfirmDraft,
     DraftBump,

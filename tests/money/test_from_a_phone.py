@@ -21,11 +21,10 @@ from cluster.errors import (
     UsageError,
     Waiting,
 )
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.protocol.messages.kinds import NO_ID, Request
-from cluster.protocol.requests.phone_requests import read_result, write_result
-from cluster.protocol.requests.subject import describe
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.phone_requests import read_result, write_result
+from cluster.protocol.requests.service.wallet_payloads import (
     ConfirmDraft,
     DraftCancel,
     DraftTransfer,
@@ -36,6 +35,7 @@ from cluster.protocol.requests.wallet_payloads import (
     Payee,
     TakeAddress,
 )
+from cluster.protocol.requests.subject import describe
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
 

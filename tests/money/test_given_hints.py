@@ -16,9 +16,9 @@ from assent._client.channels.route_hints import _text, parse_hint
 from assent._client.settings.service_config import HttpConfig
 from assent.events import ignore
 from assent.http.server import serving_http
-from cluster.features.channels.protocol.forwards import ForwardTerms
-from cluster.features.channels.protocol.payments import UseHint
-from cluster.features.channels.protocol.route_terms import own_alias, own_hop
+from cluster.features.channels.protocol.clients.payments import UseHint
+from cluster.features.channels.protocol.clients.route_terms import own_alias, own_hop
+from cluster.features.channels.protocol.members.forwards import ForwardTerms
 from lightning.invoices import Hint, read_payable
 
 FIRST = Hint(NODE_ID, 700 << 40, 1_000, 1, 80)

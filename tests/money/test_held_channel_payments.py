@@ -11,7 +11,7 @@ from money.test_one_bill_one_payment import made, purse  # noqa: F401
 from assent._client.channels.news_line import news_line
 from assent._client.hold.notices import held_wallets
 from assent.service.channels import ChannelWorker
-from cluster.protocol.records.own import BehindSign, ClientBehind
+from cluster.protocol.records.client.own import BehindSign, ClientBehind
 from cluster.protocol.records.table import note
 
 RESUME = ("service", "resume", "--wallet", "channels", "--next-index", "0", "--forget-keys")

@@ -8,7 +8,7 @@ import pytest
 from money.test_channel_money import books, events
 from worlds.channel_client import Purse, lay_down
 
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from cluster.errors import StateError
 
 STEPS = (Path(__file__).parents[2] / "docs/reference/events.md").read_text().partition("## Catch up")[2]

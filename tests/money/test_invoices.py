@@ -19,12 +19,12 @@ from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 from assent.cli.commands import run
 from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour
-from cluster.features.phone.device.typed import Typed
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, GetOverview, Payee
+from cluster.features.phone.device.wallet.typed import Typed
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, GetOverview, Payee
 from cluster.protocol.wallets.backup_swaps import swap_lines
 from taproot import Network, OutPoint, WalletPath, address_to_script, read_spend
 from taproot.build import build_refund
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 
 SWAPS = POLICY.replace(
     "limits:\n", "limits:\n  swaps: {fee: 2_000sat, fee_share: 1%, timeout: 7d, open: 30}\n"

@@ -8,7 +8,7 @@ from worlds.channel_client import Purse, lay_down
 
 from assent.phone.lightning import DeviceLightning
 from cluster.errors import Refused
-from cluster.protocol.requests.invoice_payloads import MakeInvoice
+from cluster.protocol.requests.service.invoice_payloads import MakeInvoice
 
 
 def test_new_and_repeated_invoices_warn_and_a_phone_gets_none(tmp_path, monkeypatch, capsys):

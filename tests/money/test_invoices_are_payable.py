@@ -12,9 +12,10 @@ from worlds.repeats import few
 from worlds.seller import LARGE_MSAT, RESERVE_SATS, SMALL_MSAT, Seller
 
 from cluster.errors import ClusterError
-from cluster.features.channels.host import accounts, means
-from cluster.features.channels.host.members import HEARD_MS, Members
-from cluster.features.channels.protocol import ability
+from cluster.features.channels.host.log.members import HEARD_MS, Members
+from cluster.features.channels.host.receiving import means
+from cluster.features.channels.host.status import accounts
+from cluster.features.channels.protocol.clients import ability
 from lightning.duties import Standing
 
 FIRST, LAST = map(int, os.environ.get("ASSENT_SELLER_SEEDS", "1-6").split("-"))

@@ -9,7 +9,7 @@ from worlds.lnurl_server import SOLD, lnurl_server
 
 from chain.source import ChainTx
 from cluster.admin.sessions import Sessions
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, GetStanding, Payee
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, GetStanding, Payee
 
 # ruff: noqa: F811 -- fixtures
 

@@ -31,21 +31,21 @@ from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import ignore
 from assent.http.invoice_intake import InvoiceIntake
 from assent.phone.lightning import answer_dashboard
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.protocol.clients.payments import PayTrouble
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.draft_checks import read_draft
-from cluster.protocol.requests.invoice_payloads import (
+from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.service.draft_checks import read_draft
+from cluster.protocol.requests.service.invoice_payloads import (
     CancelInvoice,
     PayQuoted,
     PaySource,
     QuoteInvoice,
     QuoteSource,
 )
-from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
-from cluster.protocol.requests.phone_requests import needs_owner
-from taproot.invoices import read_invoice
+from cluster.protocol.requests.service.phone_requests import needs_owner
+from taproot.lightning.invoices import read_invoice
 
 
 def an_invoice(sats=2_100, **more):

@@ -12,7 +12,7 @@ from worlds.btcd import MINER
 from worlds.pairings import raises_code
 
 import assent
-from cluster.admin.app_views import channel_payment_of
+from cluster.admin.status.app_views import channel_payment_of
 from cluster.errors import AlreadyPaid, Refused, UsageError
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import PaymentOrder, read_ordered, write_order

@@ -10,7 +10,7 @@ from assent._client.channels.news_line import news_line
 from assent._client.payments.results.listing import find_payment
 from assent.service.channels import ChannelWorker
 from cluster.features.channels.host.paying import arrivals, lines
-from cluster.features.channels.protocol.payments import AskNeeds
+from cluster.features.channels.protocol.clients.payments import AskNeeds
 
 
 class TwoPeers(Hosted, Many):

@@ -3,7 +3,7 @@
 
 from money.test_channel_money import cluster, made, purse  # noqa: F401
 
-from cluster.features.channels.protocol import transfer
+from cluster.features.channels.protocol.members import transfer
 
 # ruff: noqa: F811 -- fixtures
 

@@ -11,7 +11,7 @@ from worlds.paper_money import PaperNode, Pocket, a_home
 from assent._client.addresses import lane_request
 from assent.cli.commands import run
 from cluster.protocol.records.journal import WalletCreationTime
-from cluster.protocol.requests.wallet_payloads import LaneGiven
+from cluster.protocol.requests.service.wallet_payloads import LaneGiven
 from cluster.protocol.wallets.backup import made_ms_in
 
 DAY_S = 86_400

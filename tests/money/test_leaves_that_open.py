@@ -11,7 +11,7 @@ from worlds.counter import Counter
 from worlds.paper_money import Pocket, a_home
 
 import assent
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.relayed.reading import fetch_coins, fetch_report
 from assent._device.checks.leaf_checks import leaf_problems
 from assent.events import ignore

@@ -35,15 +35,15 @@ from assent.cli.commands import run
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
 from cluster.errors import Refused
-from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.protocol.clients.payments import PayTrouble
 from cluster.protocol.messages.kinds import Decision, DryRunReply
 from cluster.protocol.requests.request_store import Quota
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, Payee
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, Freeze
 from lightning.values import Refusal
 from taproot import Network, WalletPath, script_to_address
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 
 FRIEND = script_to_address(b"\x00\x14" + bytes(20), Network.REGTEST)
 FEE = ("--fee", "2sat/vB")
@@ -397,7 +397,7 @@ def test_a_sole_client_needs_no_answer_of_the_members(purse, monkeypatch):
 def test_questions_have_a_limit_apart_from_dry_runs(office, limited, monkeypatch):
     purse, cluster = office[0], office[0].cluster
     members = [cluster.node(name).signing.tickets for name in cluster.node_names]
-    for store in members if limited == "members" else [cluster.coordinator.signing.jobs]:
+    for store in members if limited == "members" else [cluster.coordinator.signing.signing.jobs]:
         monkeypatch.setattr(store, "quota", Quota(failed=1))
     invoice = read_invoice(invoice_in(link_for(purse, SMALL)))
     with purse.opened() as (client, wallet):

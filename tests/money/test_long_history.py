@@ -16,8 +16,8 @@ from worlds.btcd import MINER
 from worlds.homely import PASS
 from worlds.paper_money import Pocket, a_home
 
-from assent._client.payment_state.index import PaymentIndex
-from bench.history import RENT_SATS, History, Template
+from assent._client.payment_state.database.index import PaymentIndex
+from bench.paying.history import RENT_SATS, History, Template
 from chain.source import ChainTx, NoEvidence
 from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
@@ -37,7 +37,7 @@ def pocket(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr("cluster.io.walletdb.sync._MANY_SCRIPTS", 0)
     monkeypatch.setattr("taproot.wallet.MOST_SEARCHED", 0)
     monkeypatch.setattr("cluster.io.walletdb.scripts._PAGE", 10)
-    monkeypatch.setattr("bench.history._RETRIED", 10)
+    monkeypatch.setattr("bench.paying.history._RETRIED", 10)
     return Pocket(a_home(tmp_path), monkeypatch, capsys)
 
 
@@ -216,7 +216,7 @@ def test_balance_loads_the_record_log_once(pocket):
     assert sum("known" not in call.kwargs for call in opening.call_args_list) == 1
 
 
-@pytest.mark.parametrize("module", ["assent.cli.money.balance", "assent.cli.pay"])
+@pytest.mark.parametrize("module", ["assent.cli.money.balance", "assent.cli.paying.pay"])
 def test_a_client_imports_neither_the_relay_nor_the_judge_of_a_node(module):
     code = f"import sys, {module}; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout

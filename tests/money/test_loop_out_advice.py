@@ -16,7 +16,7 @@ def test_a_loop_out_that_is_too_large_suggests_no_swap(looper):
 
 def test_stop_names_an_open_loop_out_and_cancel_does_not_wait_for_the_provider(looper, monkeypatch):
     name = looper.start()["loop_out"]["id"][:12]
-    monkeypatch.setattr("assent.cli.device_run.stop_device", lambda _: ["client"])
+    monkeypatch.setattr("assent.cli.device.device_run.stop_device", lambda _: ["client"])
     looper.printed("stop")
     assert looper.said.count(f"loop out {name} is open") == 1
     monkeypatch.setattr("assent._client.channels.payments.settling._RECEIPT_S", 0)

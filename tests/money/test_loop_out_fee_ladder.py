@@ -7,7 +7,7 @@ import pytest
 
 from assent._client.channels.loop_out import rules
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE
-from cluster.protocol.records.loop_outs import LoopClaim, LoopOffer
+from cluster.protocol.records.client.loop_outs import LoopClaim, LoopOffer
 
 LARGE_SATS, TIMEOUT, COIN = 4_974_692, 1_144, (bytes(32), 0)
 CORE_CAP_SATS = 1_512_500

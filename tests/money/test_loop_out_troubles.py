@@ -29,9 +29,9 @@ from chain.source import ChainFault, ChainTx
 from cluster.errors import ChainError, Refused, StateError
 from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
 from cluster.io.walletdb.backends import split_backends
-from cluster.process.config import read_config
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from lightning.bolt3.tx import Input, Output, Tx
 from taproot import Network, address_to_script
 

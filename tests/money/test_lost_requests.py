@@ -20,7 +20,7 @@ from assent.service.holding import HoldWatch
 from assent.service.queueing import QueueWorker
 from assent.service.status import StatusBoard
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.records.signer.heads import QuarantineRecord
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def lost(offices: Offices) -> LostRequests:
 
 
 def test_each_source_lists_a_mined_request_that_a_sole_client_lacks(alone, monkeypatch):
-    monkeypatch.setattr("cluster.admin.recent_verbs.REPLY_BYTES", 1)
+    monkeypatch.setattr("cluster.admin.signing.recent_verbs.REPLY_BYTES", 1)
     alone.pocket("pay", MINER, "5000sat", "--fee", "2sat/vB", "--wait", "0s")
     assert lost(alone) == LostRequests((), ("coord", "relay"), (), NodeAnswer.SILENT)
     sent = [alone.signed(coin, 30_000, by="client") for coin in (0, 1)]
@@ -74,7 +74,7 @@ def test_slow_pages_keep_only_the_queue_waiting_and_are_all_read(alone, monkeypa
     clock = SimpleNamespace(monotonic=lambda: world.now.monotonic_ms / 1000)
     for module in ("_client.requests.activity", "service.holding", "_client.retrying"):
         monkeypatch.setattr(f"assent.{module}.time", clock, raising=False)
-    monkeypatch.setattr("cluster.coordinator.activity.OWN_ENTRIES", 1)
+    monkeypatch.setattr("cluster.coordinator.signing.activity.OWN_ENTRIES", 1)
     monkeypatch.setattr("assent.service.holding._NODE_WAIT_S", 0)
     monkeypatch.setattr("assent.service.holding._LONGEST_RETRY_S", 0)
     world.hook = lambda e: [replace(e, delay_ms=page_ms[e.sender]) if e.addressee == "client" else e]

@@ -11,7 +11,7 @@ from worlds.suppliers import ACME, OTHER, Proposing
 from cluster.admin.sessions import Sessions
 from cluster.coordinator.gathering import GATHER_MS
 from cluster.protocol.board.payee_drafts import Draft
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.payee_proposals import Action
 
 GROWING = OPEN.replace("48h}", "1s, payees: known}") + "lists: {known: [own]}\n"
 

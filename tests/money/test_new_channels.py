@@ -16,12 +16,12 @@ from worlds.channel_members import HOST
 from worlds.channels import ADDRESS, SATS
 from worlds.homely import PASS
 
-from assent._client.channels.health import health_of
+from assent._client.channels.status.health import health_of
 from cluster.errors import PeerError, Refused, UsageError
-from cluster.features.channels.protocol.ability import LONG_BLOCKS, LONG_S, ability_of
-from cluster.features.channels.protocol.channel_facts import ChannelFacts
-from cluster.features.channels.protocol.lost_books import BOOK_LOST
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.clients.ability import LONG_BLOCKS, LONG_S, ability_of
+from cluster.features.channels.protocol.clients.channel_facts import ChannelFacts
+from cluster.features.channels.protocol.clients.lost_books import BOOK_LOST
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.duties import FUNDING_WAIT_BLOCKS
 from lightning.wire import messages as wire
 
@@ -81,7 +81,7 @@ def halted(cluster):
 
 @pytest.mark.parametrize("fault", [forgotten, halted, mute, restored])
 def test_force_is_advised_only_once_a_fault_has_lasted(user, monkeypatch, fault):
-    monkeypatch.setattr("cluster.features.channels.host.accounts.UNANSWERED_MS", 2_000)
+    monkeypatch.setattr("cluster.features.channels.host.status.accounts.UNANSWERED_MS", 2_000)
     user.cluster.peer = user.cluster.peer.sides[0]
     fault(user.cluster.accept())
     user.cluster.run(ms=8_000)

@@ -18,9 +18,9 @@ from assent._client.syncing.state import KnownWallet, synced_wallet
 from assent.events import ignore
 from assent.phone.instructions import DeviceInstructions
 from cluster.errors import Refused
-from cluster.features.phone.device.typed import Typed
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.features.phone.device.wallet.typed import Typed
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, Payee
 from cluster.signer.judge.profiles import Texts
 from taproot import Network, WalletPath
 

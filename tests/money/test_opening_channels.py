@@ -10,23 +10,28 @@ from worlds.nested import number, scalar
 from worlds.paper_host import PaperHost
 from worlds.paper_money import Pocket, a_home
 
-from assent._client.channels.cancelling import tidying
-from assent._client.channels.funding import withdraw
-from assent._client.channels.health import free_coins_sats
 from assent._client.channels.host_reliance import HostNeeded
-from assent._client.channels.verifying import check_fundable
+from assent._client.channels.opening.cancelling import tidying
+from assent._client.channels.opening.funding import withdraw
+from assent._client.channels.opening.verifying import check_fundable
+from assent._client.channels.status.health import free_coins_sats
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving import driver
-from assent.cli.call import Call, PassphraseSource
+from assent.cli.common.call import Call, PassphraseSource
+from assent.cli.common.output import Output
 from assent.cli.money.paying import paying
-from assent.cli.output import Output
-from cluster.admin.request_details import requester_says
+from cluster.admin.signing.request_details import requester_says
 from cluster.errors import Misbehaviour, Refused, Waiting
-from cluster.features.channels.protocol.orders import Refused as HostRefusal
-from cluster.features.channels.protocol.requests import CancelChannel, CloseChannel, FundChannel, OpenChannel
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.clients.requests import (
+    CancelChannel,
+    CloseChannel,
+    FundChannel,
+    OpenChannel,
+)
+from cluster.features.channels.protocol.members.orders import Refused as HostRefusal
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.bolt3.tx import Tx
 from lightning.log.state import State
 from lightning.log.steps import FactKind
@@ -87,7 +92,7 @@ def test_the_certified_transaction_is_broadcast(host):
 
 
 def test_both_rounds_with_the_peer_are_reported_once(host, monkeypatch):
-    monkeypatch.setattr("assent._client.channels.opening.NEGOTIATION_S", 90.0)
+    monkeypatch.setattr("assent._client.channels.opening.opening.NEGOTIATION_S", 90.0)
 
     def lag_once(status):
         if (asked := (host.count(OpenChannel), host.count(FundChannel))) in lagged:

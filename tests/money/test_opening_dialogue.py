@@ -12,7 +12,7 @@ from worlds.homely import PASS
 
 from assent._client.payments.commands.command import PaymentCommand
 from assent.cli.money.paying import _Owner
-from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.log.members import Members
 
 FROM = ("--from", "vault")
 
@@ -43,7 +43,7 @@ def typed(saver, monkeypatch):
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("click.prompt", lambda *_, **__: "yes")
     monkeypatch.setattr(_Owner, "confirm", noted)
-    monkeypatch.setattr("assent._client.channels.preparing.warn_if_host_needed", lambda *_: False)
+    monkeypatch.setattr("assent._client.channels.opening.preparing.warn_if_host_needed", lambda *_: False)
     return typed
 
 

@@ -13,8 +13,8 @@ from worlds.channels import SATS
 from worlds.homely import PASS
 
 from assent._client.payments.commands.command import PaymentCommand
-from cluster.features.channels.host.members import Members
-from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.host.log.members import Members
+from cluster.features.channels.protocol.members.orders import NOT_READY
 from cluster.features.channels.signer.judging import Judging
 from lightning.log.state import Stage
 from lightning.values import Refusal
@@ -131,7 +131,7 @@ def test_a_yes_at_the_terminal_moves_from_the_default_wallet(saver, monkeypatch)
 def test_the_shortfall_for_being_paid_is_exact_at_the_members_rate(
     saver, monkeypatch, rate_kvb, missing_sats
 ):
-    for module in ("policy.judging.exit_coins", "cluster.features.channels.signer.judging"):
+    for module in ("policy.judging.lightning.exit_coins", "cluster.features.channels.signer.judging"):
         monkeypatch.setattr(f"{module}.exit_rate", lambda profile: rate_kvb if profile else 25_000)
     saver.earn(saver.cluster.wallet, SATS + 170_000)
     saver.open()

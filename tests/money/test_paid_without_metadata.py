@@ -10,8 +10,8 @@ from cluster.features.channels.host.held_metadata import PAGE_BYTES, HeldMetadat
 from cluster.features.channels.protocol.unstored import LIFE_S
 from lightning.invoices import read_payable
 from lightning.preimages import hash_of
-from taproot import bolt11
-from taproot.invoices import first_field, read_fields
+from taproot.lightning import bolt11
+from taproot.lightning.invoices import first_field, read_fields
 from taproot.spend import Network
 
 REQUIRED, OPTIONAL = 48, 49

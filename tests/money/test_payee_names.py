@@ -10,7 +10,7 @@ from worlds.suppliers import ACME, OTHER, SupplierWorld, address
 
 from assent._client.addresses.payee_names import _store, with_learned_names
 from assent._client.parsing.payees import read_payees
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from cluster.errors import PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb

@@ -18,9 +18,7 @@ from worlds.lnurl_server import SOLD, UNPAID
 
 import assent
 from assent._client.channels.payments import requests
-from cluster.protocol.requests.payment_results import (
-    PayeeTexts,
-)
+from cluster.protocol.requests.service.payment_results import PayeeTexts
 from cluster.signer.node.owner_commands import Answer
 
 DESCRIPTION, CODE, LINK = SOLD.values()

@@ -28,11 +28,12 @@ from assent._client.payments.programs.accepting import Submission, accept
 from assent._client.payments.results.paging import page_of_payments
 from cluster.errors import NoQuorum, UsageError
 from cluster.protocol.inputs.sources import read_source
-from cluster.protocol.records.own import ProgramsHeld
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.own import ProgramsHeld
+from cluster.protocol.records.client.payments import PaymentKind
 from cluster.protocol.records.table import note
 from lightning.onion.messages import INVOICE, INVOICE_ERROR
-from taproot import Network, offers, script_to_address
+from taproot import Network, script_to_address
+from taproot.lightning import offers
 
 MSAT, AMOUNT = 1000 * SATS, f"{SATS}sat"
 PAID = "already-paid", "already_paid"

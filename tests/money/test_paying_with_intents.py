@@ -15,7 +15,7 @@ from worlds.paper_queue import QueuePocket, script_of, submission
 
 import assent
 from assent._client.payments.order import Intending
-from cluster.admin.payee_requests import PayeeNames
+from cluster.admin.control.payee_requests import PayeeNames
 from taproot import Network, script_to_address
 
 INTENTS = POLICY.replace("max_share: unlimited", "max_share: 1%") + "intents: {from: [client]}\n"

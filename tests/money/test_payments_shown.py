@@ -14,7 +14,7 @@ from assent._client.session import ClientSession
 from assent.cli.commands import run
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, Payee
 from taproot import Network, script_to_address
 
 ONE, TWO, THREE = (script_to_address(script_of(number), Network.REGTEST) for number in (1, 2, 3))

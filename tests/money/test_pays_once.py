@@ -185,7 +185,7 @@ def test_who_was_not_told_of_the_block_does_not_pay_again(
     pocket(*PAY)
     pocket.node.confirm()
     with monkeypatch.context() as patch:
-        patch.setattr("assent.cli.output.Output.give", _hung_up)
+        patch.setattr("assent.cli.common.output.Output.give", _hung_up)
         pocket(*PAY, fails=130)
     assert pocket(*PAY)["state"] == "confirmed"
     assert paid(pocket) == [30_000]

@@ -18,9 +18,9 @@ from assent.service.stops import StopKeeper
 from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.gateway import DONE
 from cluster.protocol.payees.shown import Attention
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.draft_checks import read_draft
-from cluster.protocol.requests.phone_requests import open_result, write_result
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.draft_checks import read_draft
+from cluster.protocol.requests.service.phone_requests import open_result, write_result
 from taproot import (
     Coin,
     Network,

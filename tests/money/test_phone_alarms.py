@@ -8,12 +8,12 @@ from worlds.btcd import MINER
 from worlds.paper_money import POLICY
 from worlds.phone_app import PhoneApp
 
+from cluster.admin.control.refusals import ListRefusals, OwnView, Transfer
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.overruled import alarms_of
-from cluster.admin.refusals import ListRefusals, OwnView, Transfer
+from cluster.admin.signing.overruled import alarms_of
 from cluster.coordinator.awaited import awaited
 from cluster.protocol.payees.shown import Payment
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.wallet_payloads import (
     ConfirmDraft,
     DraftBump,
     DraftCancel,

@@ -12,11 +12,11 @@ from worlds.paper_money import a_home
 from worlds.spends import STRANGER, payment
 
 from cluster.errors import ClusterError
-from cluster.features.phone.device.paying import Paying
-from cluster.features.phone.device.wallet_acts import Draft, DraftCancel
+from cluster.features.phone.device.wallet.paying import Paying
+from cluster.features.phone.device.wallet.wallet_acts import Draft, DraftCancel
 from cluster.protocol.messages.kinds import Decision, Kind, Propose
-from cluster.protocol.requests.draft_checks import check_cancel, read_draft
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft
+from cluster.protocol.requests.service.draft_checks import check_cancel, read_draft
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft
 from taproot import WalletPath
 
 
@@ -27,7 +27,7 @@ def home(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def _impatient_and_anchored(monkeypatch):
-    monkeypatch.setattr("cluster.features.phone.device.paying.PATIENCE_MS", 0)
+    monkeypatch.setattr("cluster.features.phone.device.wallet.paying.PATIENCE_MS", 0)
     monkeypatch.setattr("money.test_phone_remembers.Journal", anchored)
 
 

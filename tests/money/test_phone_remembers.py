@@ -10,11 +10,11 @@ from worlds.phone_owner import SocketWorld
 from worlds.spends import payment
 
 from cluster.features.phone.device.host import Journal
+from cluster.features.phone.device.joining.recovering import again
 from cluster.features.phone.device.node import PhoneNode
-from cluster.features.phone.device.paying import Paying
-from cluster.features.phone.device.recovering import again
 from cluster.features.phone.device.vault import locked
-from cluster.features.phone.device.wallet_acts import Draft
+from cluster.features.phone.device.wallet.paying import Paying
+from cluster.features.phone.device.wallet.wallet_acts import Draft
 from cluster.process.party import unseal_seed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.journal import WalletRecord
@@ -78,7 +78,7 @@ def test_the_first_device_cannot_hide_that_the_same_was_signed_before(home):
 
 
 def test_typing_it_again_takes_back_the_owners_no(home, monkeypatch):
-    monkeypatch.setattr("cluster.features.phone.device.paying.PATIENCE_MS", 200)
+    monkeypatch.setattr("cluster.features.phone.device.wallet.paying.PATIENCE_MS", 200)
     world, psbt = home.world, rent(home, "third")
     world.stop("node1")
     world.stop("node2")

@@ -6,10 +6,10 @@ from worlds.btcd import MINER
 from worlds.phone_app import PhoneApp
 from worlds.phone_owner import READY
 
-from cluster.admin.requests import ConfirmClock, Find
+from cluster.admin.control.requests import ConfirmClock, Find
 from cluster.features.phone.device.node import LENT_MS
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.protocol.requests.subject import request_number
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.signer.node.owner_commands import Answer
 
 ASKS, NEEDS_NUMBER = "310000 sat", "1.5 BTC"

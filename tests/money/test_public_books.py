@@ -19,11 +19,11 @@ from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.news_line import news_line
 from assent._client.payment_state.channel_history import lightning_history
 from assent._client.settings.service_config import read_service_config
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.member import new_words
 from assent.service.channels import ChannelWorker
 from cluster.errors import NoQuorum, UsageError
-from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.io.storage.files import write_private
 from cluster.process.party import own_identity_beside
 from taproot import WalletPath
@@ -77,7 +77,7 @@ def test_a_receipt_whose_preimage_is_not_yet_in_the_log_is_not_unexplained(purse
 
 def test_a_receipt_that_is_settled_after_its_expiry_is_not_unexplained(purse, monkeypatch):
     monkeypatch.setattr("assent._client.channels.invoices.unstored.LIFE_S", 5)
-    monkeypatch.setattr("cluster.features.channels.host.unstored.LIFE_S", 5)
+    monkeypatch.setattr("cluster.features.channels.host.receiving.unstored.LIFE_S", 5)
     cluster = purse.cluster
     sell(cluster, msat=2 * MSAT)
     htlc_id = hold_a_receipt(cluster, sign(cluster)[0])

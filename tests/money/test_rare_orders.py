@@ -21,7 +21,7 @@ from chain.source import ChainFault
 from cluster.errors import Refused, Waiting
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 
 SWEEP = ("pay", MINER, "--all", "--fee", "2sat/vB", *NOW)
 

@@ -13,17 +13,17 @@ from worlds.evil import admit
 from worlds.receivers import Shop, example_of
 from worlds.spends import STRANGER, payment
 
-from assent._client.channels.health import receiver_health
+from assent._client.channels.status.health import receiver_health
 from assent._client.new_wallets import wallet_import
 from assent._device.members.receivers import receiver_warnings
-from cluster.admin.member_views import members_shown
+from cluster.admin.members.member_views import members_shown
 from cluster.errors import AuthenticationError
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.protocol import payments
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, SetAddress
-from cluster.features.channels.protocol.receivable import Sale
-from cluster.features.channels.protocol.requests import CloseChannel, Query, Request, Status
+from cluster.features.channels.protocol.clients import payments
+from cluster.features.channels.protocol.clients.host_requests import AskHost, HostAnswer, SetAddress
+from cluster.features.channels.protocol.clients.receivable import Sale
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Query, Request, Status
 from cluster.features.channels.protocol.unstored import LIFE_S, Metadata
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.lanes import newcomer_lane
@@ -31,14 +31,18 @@ from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import KINDS, NO_ID, Kind, Propose, SignedMessage, StatusQuery
 from cluster.protocol.messages.kinds import Request as Spending
-from cluster.protocol.requests import wallet_payloads
-from cluster.protocol.requests.channel_results import ChannelPhase
-from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request, write_phone_request
+from cluster.protocol.requests.service import wallet_payloads
+from cluster.protocol.requests.service.channel_results import ChannelPhase
+from cluster.protocol.requests.service.phone_requests import (
+    PhoneRequest,
+    read_phone_request,
+    write_phone_request,
+)
 from cluster.protocol.requests.subject import read_once
 from cluster.protocol.roster.roster import RosterError
 from lightning.log.state import State
 from lightning.values import encode
-from policy.judging.channel_tags import CLIENT
+from policy.judging.lightning.channel_tags import CLIENT
 
 ADMITTED = {Query, AskHost, payments.SignInvoices, payments.AskReceipts, payments.AskInvoices}
 _NOISE = {"complaint", "peer-head", "peers-heard", "clock"}

@@ -12,8 +12,8 @@ from assent._client.channels.news_line import news_line
 from assent._client.payment_state.loop_outs import all_loops
 from cluster.errors import StateError
 from cluster.features.channels.host.context import SETTLE_MS
+from cluster.features.channels.protocol.clients.payments import PayTrouble
 from cluster.features.channels.protocol.kept_orders import KEPT_BLOCKS, AskKeptOrder, KeptOrder
-from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.features.channels.signer.funding_gate import FundingGate
 
 # ruff: noqa: F811 -- fixtures

@@ -9,13 +9,13 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channel_returns import longer
 from worlds.homely import PASS
 
-from assent._client.channels.book_copies import BookCopies
-from assent._client.channels.health import health_of
+from assent._client.channels.opening.book_copies import BookCopies
+from assent._client.channels.status.health import health_of
 from cluster.errors import Refused, StateError
 from cluster.features.channels.admin.health import member_health
 from cluster.features.channels.host import recovering
-from cluster.features.channels.protocol.host_requests import RecoverChannels
-from cluster.features.channels.signer.claim_view import ClaimView
+from cluster.features.channels.protocol.clients.host_requests import RecoverChannels
+from cluster.features.channels.signer.chain.claim_view import ClaimView
 
 
 def close_and_lose_all(cluster):

@@ -18,7 +18,7 @@ from assent.phone.instructions import DraftRows
 from assent.ui.dashboard import Dashboard
 from cluster.errors import Refused, UsageError
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
 HOME = (Path(__file__).parents[2] / "configs" / "home.yaml").read_text()
 HOME = re.sub(r"(?m)^change:.*(\n .*)*", "change: {cooldown: 48h}", HOME)  # this world has no phone

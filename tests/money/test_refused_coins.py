@@ -9,18 +9,18 @@ from worlds.btcd import MINER
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 
-from assent._client.payment_state.model import Attempt
 from assent._client.payment_state.refused_coins import (
     COIN_FROZEN,
     may_be_about_coins,
     refusal_codes,
     with_refusal,
 )
+from assent._client.payment_state.rules.model import Attempt
 from assent._client.signing.errors import _counted_codes
 from cluster.errors import Refused
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.records.client.payments import StopReason, StopRecord
 
 RESERVE = 100_000_000
 FROZEN = "coins: {frozen: [own/0/0]}\n"

@@ -11,7 +11,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.started import RESCUE
 
 from chain.source import NotTaken
-from cluster.protocol.records.payments import PaymentRecord
+from cluster.protocol.records.client.payments import PaymentRecord
 
 
 @pytest.fixture

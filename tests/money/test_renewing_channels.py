@@ -17,24 +17,24 @@ from worlds.mainnet_channels import MainnetCluster
 from worlds.nested import fresh
 from worlds.two_channels import ManyChannels
 
-from assent._client.channels import books, opening
-from assent._client.channels.funding import Funding
 from assent._client.channels.host_link import HostLink
+from assent._client.channels.opening import books, opening
+from assent._client.channels.opening.funding import Funding
 from assent._client.channels.renewal import renewing
 from assent._client.channels.successors.finding import funding_ids
 from assent.cli.commands import run
 from cluster.errors import ChainError, PeerError, Refused, UsageError, Waiting
-from cluster.features.channels.host.invoices import Invoices
-from cluster.features.channels.protocol.books import ReserveBook
-from cluster.features.channels.protocol.requests import HostedChannel, OpenChannel
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.host.receiving.invoices import Invoices
+from cluster.features.channels.protocol.clients.books import ReserveBook
+from cluster.features.channels.protocol.clients.requests import HostedChannel, OpenChannel
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from cluster.signer.node.owner_commands import Freeze
 from lightning.dealing import Book, deal
 from lightning.log.state import State
 from lightning.log.tags import Tag
 from lightning.wire import messages as wire
-from policy.judging.channel_tags import DEALER
-from policy.judging.channels import Violation
+from policy.judging.lightning.channel_tags import DEALER
+from policy.judging.lightning.channels import Violation
 
 WAITS = Waiting.exit_code
 
@@ -209,10 +209,10 @@ def test_what_rules_a_successor_out_is_said_before_any_dealing(ours, monkeypatch
     )
     assert "ID and then" in ours.channel("renew", "0.02", "BTC", fails=UsageError.exit_code)["error"]["text"]
     with monkeypatch.context() as patch:
-        patch.setattr("policy.judging.channels.total_cap", lambda *_: 1_500_000)
+        patch.setattr("policy.judging.lightning.channels.total_cap", lambda *_: 1_500_000)
         assert "counts beside its successor" in ours.renew(fails=Refused.exit_code)["text"]
     with monkeypatch.context() as patch:
-        patch.setattr("policy.judging.channels._dealer", lambda *_: [Violation(DEALER, "reworded")])
+        patch.setattr("policy.judging.lightning.channels._dealer", lambda *_: [Violation(DEALER, "reworded")])
         assert "counts beside its successor" in ours.renew(fails=Refused.exit_code)["text"]
     assert ours.phases() == ["open"]
 
@@ -293,7 +293,7 @@ def test_the_invoices_of_another_client_are_waited_for_until_they_expire(theirs,
         shutil.rmtree("client")
         shutil.move("before", "client")
 
-    monkeypatch.setattr("cluster.features.channels.host.hints._EXPIRY_STEP_S", 10)
+    monkeypatch.setattr("cluster.features.channels.host.receiving.hints._EXPIRY_STEP_S", 10)
     invoice_of_another("2m")
     theirs.renew(fails=WAITS)
     theirs.peer_opens()

@@ -9,7 +9,7 @@ from worlds.channels import ADDRESS
 from worlds.forwarding_host import OURS_MSAT, Forwarding, Router
 from worlds.homely import PASS
 
-from cluster.features.channels.protocol.forwards import ForwardTerms
+from cluster.features.channels.protocol.members.forwards import ForwardTerms
 
 CODE, OTHER_ID = "channel-forwarding", b"o" * 32
 
@@ -110,7 +110,7 @@ def test_a_close_warns_and_the_finding_names_a_successor_that_is_not_listed(user
 def test_a_listed_channel_that_will_close_by_itself_is_reported_early(user, monkeypatch):
     assert about(user.cluster, user.old) is None
     monkeypatch.setattr(
-        "cluster.features.channels.protocol.ability.book_outlook", lambda *_: "its book is low"
+        "cluster.features.channels.protocol.clients.ability.book_outlook", lambda *_: "its book is low"
     )
     finding = about(user.cluster, user.old)
     assert finding.severity == "warning" and f"assent channel renew {user.old[:12]}" in finding.do

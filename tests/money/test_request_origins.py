@@ -10,7 +10,7 @@ from money.test_one_bill_one_payment import made, purse  # noqa: F401
 from assent._client.channels.payments import requests
 from assent._client.payments.driving.request_notes import origin_name
 from assent._client.payments.order import Order
-from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.client.payments import Origin, PaymentKind
 from cluster.protocol.requests.notes import RequestNote, read_note
 
 

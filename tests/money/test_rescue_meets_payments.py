@@ -19,7 +19,7 @@ from assent._client.payment_state.refused_coins import Objection
 from assent.cli.commands import run
 from chain.source import ChainTx, NotTaken
 from cluster.errors import ClusterError
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.signer.node.owner_commands import Freeze, Thaw
 from policy.profile import wording
 from taproot import Network, script_to_address

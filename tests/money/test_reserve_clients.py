@@ -16,8 +16,8 @@ from assent.service.devices import DeviceRequests
 from cluster.errors import Refused
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
-from cluster.protocol.requests.phone_requests import Result, read_result
-from cluster.protocol.requests.wallet_payloads import GetLane
+from cluster.protocol.requests.service.phone_requests import Result, read_result
+from cluster.protocol.requests.service.wallet_payloads import GetLane
 from cluster.protocol.roster.roster import PAIRED_VERSION, ROSTER_VERSION
 
 CLIENTS = ("client", "office", "branch", "audit", "spare")

@@ -12,11 +12,11 @@ from worlds.forwarding import send_terms
 from worlds.paywall import paywall
 from worlds.unstored import MSAT, ROUTE, pay, sign
 
-from assent._client.channels.health import health_of, without_host
 from assent._client.channels.invoices.invoices import InvoiceWish, create_invoice, invoice_warnings
 from assent._client.channels.news_line import news_line
 from assent._client.channels.offer_replies import OfferDesk, _Wish
 from assent._client.channels.sales import configured_sales
+from assent._client.channels.status.health import health_of, without_host
 from assent._client.channels.totals import totals_of
 from assent._client.settings.service_config import service_file
 from assent._device.channels.checks import channel_problems, only_from_host
@@ -26,12 +26,12 @@ from assent.phone.lightning import DeviceLightning
 from assent.service import channels as service
 from assent.service.channels import worker_for
 from cluster.errors import PeerError, Refused
-from cluster.features.channels.host import unstored
-from cluster.features.channels.protocol.ability import BRIEF_S, Limit
-from cluster.features.channels.protocol.payments import SignInvoices
-from cluster.features.channels.protocol.receivable import MAX_SALES
+from cluster.features.channels.host.receiving import unstored
+from cluster.features.channels.protocol.clients.ability import BRIEF_S, Limit
+from cluster.features.channels.protocol.clients.payments import SignInvoices
+from cluster.features.channels.protocol.clients.receivable import MAX_SALES
 from cluster.io.storage.files import write_private
-from cluster.protocol.requests.invoice_payloads import MakeInvoice
+from cluster.protocol.requests.service.invoice_payloads import MakeInvoice
 
 STOPPED, LOW = "channel-sales-stopped", "channel-sales-low"
 TIPS = "/.well-known/lnurlp/tips?amount="

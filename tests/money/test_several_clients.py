@@ -20,7 +20,7 @@ from chain.source import ChainTx
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, Payee
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 PAID = address_to_script(MINER, Network.REGTEST)

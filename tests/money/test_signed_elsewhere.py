@@ -16,8 +16,8 @@ from assent._client.payments.programs.queued import draft_next
 from assent._client.payments.repeats.other_clients import look_at_other_clients, taken_coins
 from chain.source import NotTaken
 from cluster.errors import PeerError
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.requests.wallet_payloads import GetPayments
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
+from cluster.protocol.requests.service.wallet_payloads import GetPayments
 from taproot import Coin, OutPoint, WalletPath
 
 NOW = ("--wait", "0s")

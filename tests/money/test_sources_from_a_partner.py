@@ -20,9 +20,9 @@ from assent.phone.reports import failed
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.invoice_payloads import ChannelPaymentShown, SourceQuoted
-from cluster.protocol.requests.phone_requests import PhoneRequest
-from cluster.protocol.requests.wallet_payloads import Standing
+from cluster.protocol.requests.service.invoice_payloads import ChannelPaymentShown, SourceQuoted
+from cluster.protocol.requests.service.phone_requests import PhoneRequest
+from cluster.protocol.requests.service.wallet_payloads import Standing
 
 
 @pytest.fixture
@@ -50,7 +50,7 @@ def partner(purse, monkeypatch):
 
     def pay(*words, fails=0):
         with monkeypatch.context() as patch:
-            patch.setattr("assent.cli.pay.is_relayed", bool)
+            patch.setattr("assent.cli.paying.pay.is_relayed", bool)
             return purse("pay", *words, fails=fails)
 
     monkeypatch.setattr(ServiceConnection, "open", connect)

@@ -26,18 +26,16 @@ from assent.phone.tokens import Tokens
 from assent.phone.wallet_service import _MAX_RESULT_BYTES
 from assent.service.devices import DeviceRequests
 from cluster.errors import PeerError, UsageError
-from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet.typed import Typed
 from cluster.process.party import opened
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.requests.invoice_payloads import (
-    QuoteSource,
-    SourceQuoted,
-)
-from cluster.protocol.requests.phone_requests import PhoneRequest, write_phone_request
-from cluster.protocol.requests.wallet_payloads import DraftCancel, DraftTransfer, Payee
+from cluster.protocol.requests.service.invoice_payloads import QuoteSource, SourceQuoted
+from cluster.protocol.requests.service.phone_requests import PhoneRequest, write_phone_request
+from cluster.protocol.requests.service.wallet_payloads import DraftCancel, DraftTransfer, Payee
 from cluster.signer.node.owner_commands import Freeze, Thaw
-from taproot import Network, offers
-from taproot import offer_invoices as lni
+from taproot import Network
+from taproot.lightning import offer_invoices as lni
+from taproot.lightning import offers
 
 AMOUNT = f"{SATS} sat"
 

@@ -10,9 +10,9 @@ from assent._client.books.journal import journal
 from assent._client.books.signers import index_signers
 from assent._client.payees.knowing import KnownNames
 from assent.cli.commands import run
-from assent.cli.known_wallet import named_wallet
+from assent.cli.common.known_wallet import named_wallet
 from assent.events import ignore
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.wallet_payloads import (
     ConfirmDraft,
     DraftBump,
     DraftCancel,

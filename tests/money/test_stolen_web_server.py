@@ -16,22 +16,23 @@ from worlds.channels import book_file
 from worlds.forwarding import send_terms
 
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host import book_space, closing
+from cluster.features.channels.host.closing import closing
+from cluster.features.channels.host.opening import book_space
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.books import CheckSpace
-from cluster.features.channels.protocol.host_requests import SetAddress
-from cluster.features.channels.protocol.payments import AddInvoices, CancelInvoices
-from cluster.features.channels.protocol.requests import TRIAL_RUNS, BookPiece, CloseChannel, Request
+from cluster.features.channels.protocol.clients.books import CheckSpace
+from cluster.features.channels.protocol.clients.host_requests import SetAddress
+from cluster.features.channels.protocol.clients.payments import AddInvoices, CancelInvoices
+from cluster.features.channels.protocol.clients.requests import TRIAL_RUNS, BookPiece, CloseChannel, Request
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from cluster.signer.judge.profiles import Texts
 from curve import Point, SecretScalar
 from frost.locks import make_lock
 from lightning.log.steps import Open
 from lightning.preimages import InvoiceLock, invoice_label
 from lightning.values import Refusal, encode
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 from taproot import Payment, WalletPath, build_psbt
 
 READY = Path(__file__).parents[2] / "configs" / "channels.yaml"
@@ -138,7 +139,7 @@ def test_its_books_give_way_only_to_those_of_a_dealer(site, monkeypatch, lacking
     assert [site.deal(*book) for book in enumerate(("made-up", "client", "laptop"), 1)] == [None] * 3
     in_use, older, _, owners = site.books
     if lacking == "places":
-        monkeypatch.setattr("cluster.features.channels.host.book_space.MAX_BOOKS", 3)
+        monkeypatch.setattr("cluster.features.channels.host.opening.book_space.MAX_BOOKS", 3)
         assert site.deal(4, "client") and [book.id for book in site.status().books] == [owners]
     else:
         site.books.check_space = check_space

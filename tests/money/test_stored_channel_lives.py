@@ -7,7 +7,7 @@ import pytest
 from money.test_renewing_channels import WAITS, empty, ours  # noqa: F401
 from worlds.stored_channels import Machines
 
-from assent._client.channels.funding import Funding
+from assent._client.channels.opening.funding import Funding
 from assent._client.keeping import NotKept
 from assent.events import ignore
 from assent.service.standby import Standby
@@ -70,7 +70,7 @@ def test_a_deposed_writer_closes_without_the_store(ours, machines, how):
 def test_a_standby_lists_the_channels_although_its_service_runs(ours, machines, monkeypatch):
     service = Standby(ignore, ours.datadir, ours.keys)
     monkeypatch.setattr(
-        "assent._client.channels.showing.control_call",
+        "assent._client.channels.status.showing.control_call",
         lambda socket, request, timeout_s: service.answer(request),
     )
     assert [channel["id"] for channel in ours("channel", "list")["channels"]] == [ours.old]

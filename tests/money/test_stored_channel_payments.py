@@ -23,7 +23,7 @@ from worlds.policed import PolicedWorld
 from worlds.stored_channels import Machines
 from worlds.unstored import sell
 
-from assent._client.channels import history
+from assent._client.channels.accounting import history
 from assent._client.channels.invoices.handing_out import create_and_keep
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.keeping import NotKept, keep_all
@@ -31,11 +31,11 @@ from assent._client.stored_log.remote import Remote
 from assent._client.takeover.choosing import leave_store, use_store
 from assent.cli.commands import run
 from assent.events import ignore
-from cluster.features.channels.protocol.payments import AddInvoices, ConfirmBooked, PayInvoices
+from cluster.features.channels.protocol.clients.payments import AddInvoices, ConfirmBooked, PayInvoices
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.state_store.mark_file import marked_height
-from cluster.process.config_edit import store_keep_history, store_state_store
+from cluster.process.settings.config_edit import store_keep_history, store_state_store
 
 PENDING = "store-pending", "pending"
 MOMENTS = "commit", "before-write", "after-write"

@@ -10,21 +10,21 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.forwarding import send_terms
 
-from assent._client.channels.health import health_of
 from assent._client.channels.overview import fetch_channel_wallet
+from assent._client.channels.status.health import health_of
 from assent._client.channels.totals import totals_of
 from assent._device.channels import checks
 from assent._device.monitoring.process_samples import channel_samples
 from assent._device.notifications.findings import alarm_conditions
-from cluster.admin.channel_replies import ChannelHealth
-from cluster.admin.status_replies import CoordinatorStatus
-from cluster.admin.verbs import with_sections
-from cluster.features.channels.host import accounts
-from cluster.features.channels.protocol.abilities import abilities_of, worth_hinting
-from cluster.features.channels.protocol.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability
-from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED
-from cluster.protocol.requests.channel_results import ChannelCondition, ChannelPhase
+from cluster.admin.control.channel_replies import ChannelHealth
+from cluster.admin.control.status_replies import CoordinatorStatus
+from cluster.admin.control.verbs import with_sections
+from cluster.features.channels.host.status import accounts
+from cluster.features.channels.protocol.clients.abilities import abilities_of, worth_hinting
+from cluster.features.channels.protocol.clients.ability import LONG_BLOCKS, SLOW_CLOSE_BLOCKS, Ability
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.features.channels.protocol.clients.requests import UNLESS_RESTORED
+from cluster.protocol.requests.service.channel_results import ChannelCondition, ChannelPhase
 from cluster.signer.node.owner_commands import Freeze
 from lightning.invoices import read_payable
 from lightning.terms import Limits
@@ -377,7 +377,7 @@ def test_an_invoice_has_its_hint_while_a_peer_that_was_long_away_resumes(purse):
 
 @pytest.mark.parametrize("code", ["channel-open-stuck", "channel-close-stuck"])
 def test_a_brief_trouble_after_a_long_ordinary_wait_is_no_alert(monkeypatch, code):
-    monkeypatch.setattr("cluster.features.channels.protocol.ability.LONG_S", 20)
+    monkeypatch.setattr("cluster.features.channels.protocol.clients.ability.LONG_S", 20)
     cluster = Cluster()
     if code == "channel-open-stuck":
         cluster.pay(cluster.begin())

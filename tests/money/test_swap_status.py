@@ -20,7 +20,7 @@ from assent._client.backups.swaps import clients_swaps, give_client
 from chain.source import ChainTx
 from cluster.errors import NoQuorum
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.requests.wallet_payloads import GetOverview
+from cluster.protocol.requests.service.wallet_payloads import GetOverview
 
 # ruff: noqa: F811 -- fixtures
 

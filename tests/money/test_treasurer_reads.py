@@ -14,10 +14,10 @@ from worlds.treasurers import Connection
 
 from assent.cli.commands import run
 from cluster.errors import ClusterError
-from cluster.protocol.requests.alarm_payloads import GetNodeAlarms
-from cluster.protocol.requests.list_payloads import GetCoins, GetNames
-from cluster.protocol.requests.policy_answers import ActivePolicy
-from cluster.protocol.requests.wallet_payloads import GetOverview, GetPayments
+from cluster.protocol.requests.changes.policy_answers import ActivePolicy
+from cluster.protocol.requests.service.alarm_payloads import GetNodeAlarms
+from cluster.protocol.requests.service.list_payloads import GetCoins, GetNames
+from cluster.protocol.requests.service.wallet_payloads import GetOverview, GetPayments
 from cluster.protocol.roster.roster import LaterRoster
 
 LISTED = f"{POLICY}lists:\n  suppliers:\n    - own\n    - {MINER}  # acme\n"

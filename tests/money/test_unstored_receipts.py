@@ -26,8 +26,8 @@ from assent._client.channels.offer_replies import OfferDesk
 from assent.http import unstored_intake
 from assent.service.channels import ChannelWorker
 from cluster.errors import AlreadyPaid, UsageError
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.protocol.payments import AskReceipts, ConfirmBooked
+from cluster.features.channels.protocol.clients.payments import AskReceipts, ConfirmBooked
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.protocol.records.table import read
 from lightning.invoices import read_payable
 
@@ -132,7 +132,7 @@ def test_a_running_service_books_at_once_or_after_a_lost_message(purse, is_lost)
 
 
 def test_a_stopped_restored_or_recovered_client_catches_up(purse, monkeypatch, tmp_path):
-    monkeypatch.setattr("cluster.features.channels.host.receipts.MAX_BATCH", 2)
+    monkeypatch.setattr("cluster.features.channels.host.receiving.receipts.MAX_BATCH", 2)
     cluster = purse.cluster
     sold = sell(cluster)
     serve(purse)
@@ -160,7 +160,7 @@ def test_a_stopped_restored_or_recovered_client_catches_up(purse, monkeypatch, t
     assert booked(recovered) == sold
 
 
-@pytest.mark.parametrize("step", ["ledger.Ledger.append", "reporting.Reporter.report_channels"])
+@pytest.mark.parametrize("step", ["ledger.Ledger.append", "events.reporting.Reporter.report_channels"])
 def test_a_client_that_crashes_while_it_books_loses_nothing(purse, monkeypatch, step):
     serve(purse)
     sold = sell(purse.cluster, 2)
@@ -284,7 +284,7 @@ def test_a_host_that_is_named_again_takes_no_second_payment(purse):
 
 
 def test_the_host_deletes_booked_receipts_and_still_lists_the_others(purse, monkeypatch):
-    monkeypatch.setattr("cluster.features.channels.host.receipts.MAX_BATCH", 2)
+    monkeypatch.setattr("cluster.features.channels.host.receiving.receipts.MAX_BATCH", 2)
     cluster = purse.cluster
     sold = [each for _ in range(5) for each in sell(cluster)]
     unbooked, end = [sold.pop(2)], cluster.status().receipts_end

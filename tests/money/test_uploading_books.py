@@ -7,13 +7,13 @@ import pytest
 from worlds.channel_client import lay_down
 from worlds.channel_savings import Saver, Unopened
 
-from assent._client.channels import books
 from assent._client.channels.host_link import HostLink
+from assent._client.channels.opening import books
 from cluster.errors import Misbehaviour, Refused
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.wallet import HostedWallet
 from cluster.features.channels.process.book_files import BookFiles
-from cluster.features.channels.protocol.requests import BOOK_PIECE_BYTES, BookPiece
+from cluster.features.channels.protocol.clients.requests import BOOK_PIECE_BYTES, BookPiece
 from cluster.io.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 
 PIECE_BYTES = 2_048
@@ -71,7 +71,7 @@ def test_an_upload_goes_on_after_a_bad_reply_a_disk_fault_and_a_restart(saver, m
     with monkeypatch.context() as patch:
         at_tenth(lambda: b"\xc1")
         saver.channel(*DEAL, fails=Misbehaviour.exit_code)
-        monkeypatch.delattr("assent._client.channels.books.deal_into")
+        monkeypatch.delattr("assent._client.channels.opening.books.deal_into")
         at_tenth(lambda: patch.setattr("cluster.features.channels.process.book_files.sync", fail))
         assert "no space" in saver.channel(*DEAL, fails=Refused.exit_code)["error"]["text"]
     with monkeypatch.context() as patch:

@@ -10,7 +10,7 @@ from worlds.forwarding import send_terms
 from worlds.seller import LARGE_MSAT, RESERVE_SATS, SMALL_MSAT, STOPPED, Seller
 from worlds.unstored import FAILED, ROUTE
 
-from assent._client.channels.health import health_of, receiver_health
+from assent._client.channels.status.health import health_of, receiver_health
 from assent._client.channels.totals import totals_of
 from assent._device.monitoring import checks
 from assent._device.monitoring.checks import ReasonCode, _service_faults
@@ -19,10 +19,11 @@ from assent.events import ignore
 from assent.service.events import ChannelsChecked
 from assent.service.status import StatusBoard
 from cluster.errors import Refused
-from cluster.features.channels.host import accounts, invoices, means, receiving
-from cluster.features.channels.host.hints import TERMS_WAIT_MS
-from cluster.features.channels.protocol.payments import AddInvoices
-from cluster.features.channels.protocol.receivable import Sale
+from cluster.features.channels.host.receiving import invoices, means, receiving
+from cluster.features.channels.host.receiving.hints import TERMS_WAIT_MS
+from cluster.features.channels.host.status import accounts
+from cluster.features.channels.protocol.clients.payments import AddInvoices
+from cluster.features.channels.protocol.clients.receivable import Sale
 from lightning.invoices import read_payable
 from lightning.onion.codes import Code
 from lightning.values import MAX_HTLCS

@@ -10,9 +10,9 @@ from worlds.paper_money import Pocket, a_home
 
 from assent._client import coordinator
 from assent._client.payments.fees import Fee, choose_rate
-from assent.cli import pay
 from assent.cli.commands import run
-from assent.cli.hints import with_hint
+from assent.cli.common.hints import with_hint
+from assent.cli.paying import pay
 from chain.source import ChainFault
 from cluster.errors import UsageError
 

@@ -16,13 +16,13 @@ from worlds.kept_books import KeptBooks
 from worlds.two_clients import Shop, exported, of_kind
 from worlds.unstored import MSAT, ROUTE, pay, sell, sign
 
-from assent._client.channels import showing
-from assent._client.channels.movements import MovementWatch
+from assent._client.channels.accounting.movements import MovementWatch
 from assent._client.channels.news_line import news_line
+from assent._client.channels.status import showing
 from assent._client.payment_state.channel_history import lightning_history, moved_amounts
-from cluster.features.channels.host import movements as listing
-from cluster.features.channels.protocol.movements import AskMovements, ListedMovement, MovementCursor
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.host.status import movements as listing
+from cluster.features.channels.protocol.clients.movements import AskMovements, ListedMovement, MovementCursor
+from cluster.features.channels.protocol.clients.payments import (
     AskInvoices,
     AskPayments,
     CancelInvoices,
@@ -80,7 +80,7 @@ def test_an_export_has_the_receipts_that_an_idle_service_has_not_asked_for(purse
     monkeypatch.setattr(showing, "has_service", lambda wallet: True)
     if not lists_first:
         monkeypatch.setattr(showing, "control_call", control_call)
-        monkeypatch.setattr("assent._client.channels.current_capacity.process_at", lambda socket: True)
+        monkeypatch.setattr("assent._client.channels.status.current_capacity.process_at", lambda socket: True)
     sold = sell_on_web(purse.cluster)
     assert received(purse, asks_host=lists_first) == sold
 

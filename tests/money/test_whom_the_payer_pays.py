@@ -18,12 +18,12 @@ from assent import Wallet
 from assent._client.payees.history import PaidPayees
 from assent._client.payments.order import output_of
 from assent.cli.commands import run
-from cluster.admin.payee_requests import PayeeNames
+from cluster.admin.control.payee_requests import PayeeNames
 from cluster.errors import UsageError
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.inputs.likeness import address_looks
-from cluster.protocol.records.payments import Origin
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.records.client.payments import Origin
+from cluster.protocol.requests.changes.payee_proposals import Action
 from taproot import Network, address_to_script, script_to_address
 
 FEE = ("--fee", "2sat/vB")

@@ -4,7 +4,7 @@ import pytest
 from worlds.btcd import MINER
 
 from cluster.process.party import opened
-from cluster.protocol.records.own import BehindSign, ClientBehind, ProgramsHeld
+from cluster.protocol.records.client.own import BehindSign, ClientBehind, ProgramsHeld
 from cluster.protocol.records.table import note
 
 

@@ -15,7 +15,7 @@ from assent._client.payments.order import Order
 from chain.broadcast import PeerSender
 from chain.dialing import NotEncrypted
 from chain.source import SILENT
-from cluster.protocol.records.payments import Origin
+from cluster.protocol.records.client.payments import Origin
 from cluster.signer.node.owner_commands import Freeze, Thaw
 
 BTC = 100_000_000
@@ -267,7 +267,7 @@ def test_another_devices_payment_with_a_parts_key_is_no_part(solo, monkeypatch):
     solo.create(name="vault")
     solo.earn(BTC)
     key = f"move-{solo.wallets['vault'].wallet_id.hex()[:12]}-1"
-    monkeypatch.setattr("assent.cli.pay.Order", partial(Order, origin=Origin.DEVICE))
+    monkeypatch.setattr("assent.cli.paying.pay.Order", partial(Order, origin=Origin.DEVICE))
     solo.approving = set()
     solo("pay", MINER, "50_000sat", "--fee", "2sat/vB", "--key", key, "--wallet", "savings")
     solo.approving = {"home", "spare"}

@@ -13,7 +13,7 @@ import assent
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.rescue.remains import other_wallets
 from assent._client.settings.service_config import HttpConfig
-from assent.cli.known_wallet import named_wallet
+from assent.cli.common.known_wallet import named_wallet
 from assent.events import ignore
 from assent.http.server import serving_http
 from assent.phone.instructions import DeviceInstructions
@@ -21,11 +21,9 @@ from assent.phone.sources import fetched_order
 from chain.source import ChainTx
 from cluster.errors import AlreadyPaid
 from cluster.process.party import unseal_seed
-from cluster.protocol.requests.invoice_payloads import QuoteSource
-from cluster.protocol.requests.payment_results import (
-    PaymentInfo,
-)
-from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.protocol.requests.service.invoice_payloads import QuoteSource
+from cluster.protocol.requests.service.payment_results import PaymentInfo
+from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, Payee
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 PAY = ("pay", MINER, "10000sat", "--fee", "2sat/vB")

@@ -10,7 +10,7 @@ from worlds.moving import MovingWorld
 from worlds.nodes import OPEN
 
 from assent._device.checks import losses, successors
-from cluster.admin.requests import GetBackup, GetStatus, ListPolicies
+from cluster.admin.control.requests import GetBackup, GetStatus, ListPolicies
 from cluster.errors import StateError
 from cluster.protocol.members.nodes import Exit
 from cluster.signer.judge.profiles import Texts

@@ -16,7 +16,7 @@ from cluster.protocol.requests.subject import request_number
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Answer, GrantGiven
-from policy.judging.forwards import Exposure, forward_violations, joint_rule
+from policy.judging.lightning.forwards import Exposure, forward_violations, joint_rule
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000

@@ -12,15 +12,15 @@ from payments.stand_ins import Setting
 
 from assent._client.requests.activity import WalletActivity
 from chain.source import ChainTx
-from cluster.devices.activity import ListedRequest
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import NodeView, SigningView
+from cluster.devices.queries.activity import ListedRequest
 from cluster.process.party import Party
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.step import Step
 from cluster.protocol.messages.codec import Identity, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request, Verdict
-from cluster.protocol.messages.signing import Report
+from cluster.protocol.messages.spending.signing import Report
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.protocol.records.log import Body

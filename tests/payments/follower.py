@@ -9,9 +9,9 @@ from payments.bitcoin import Bitcoin
 from payments.oracle import FINAL, Oracle
 
 from assent._client.books.export import csv_lines
-from assent._client.payment_state.event_log import EventLog, WalletEvent
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.reporting import record_events
+from assent._client.payment_state.events.event_log import EventLog, WalletEvent
+from assent._client.payment_state.events.reporting import record_events
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import StateError
 from taproot import RECEIVE

@@ -35,7 +35,7 @@ from assent._client.payments.results.results import PaymentInfo
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, ClusterError, UsageError
-from cluster.protocol.records.payments import PaymentKind, PaymentOutput, Role
+from cluster.protocol.records.client.payments import PaymentKind, PaymentOutput, Role
 from cluster.protocol.requests.subject import Subject
 from taproot import RECEIVE, OutPoint, WalletPath
 

@@ -11,13 +11,11 @@ from dataclasses import dataclass, field
 
 from payments.coordinator import Coordinator
 
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payments.results.results import PaymentInfo
 from chain.source import ChainTx
-from cluster.protocol.records.journal import FinalRecord
-from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.own import ClientBehind, PaymentReleased
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.own import ClientBehind, PaymentReleased
+from cluster.protocol.records.client.payments import (
     AttemptRecord,
     Origin,
     PaymentKind,
@@ -25,6 +23,8 @@ from cluster.protocol.records.payments import (
     Role,
     StopRecord,
 )
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject
 from taproot import OutPoint

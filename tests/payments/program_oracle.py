@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from payments.coordinator import Coordinator
 from payments.oracle import Noted, Oracle
 
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payments.order import Order
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentRecord, QueuedRecord
+from cluster.protocol.records.client.tokens import TokenRecord, TokenRevokedRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import AttemptRecord, PaymentRecord, QueuedRecord
-from cluster.protocol.records.tokens import TokenRecord, TokenRevokedRecord
 from cluster.protocol.requests.subject import Subject
 
 

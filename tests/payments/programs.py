@@ -10,7 +10,7 @@ from payments.program_oracle import ProgramOracle
 from payments.service import SETTINGS, Service
 
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.coins import classify
 from assent._client.payments.fees import Fee
@@ -19,8 +19,8 @@ from assent._client.payments.programs.accepting import Accepted, Submission, acc
 from assent._client.payments.programs.token_changes import change_payment
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError
-from cluster.protocol.records.payments import Origin, Role
-from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
+from cluster.protocol.records.client.payments import Origin, Role
+from cluster.protocol.records.client.tokens import Scope, TokenRecord, TokenRevokedRecord
 
 _SYNC_S, _LONGEST_RETRY_S = 10, 600
 

@@ -19,7 +19,7 @@ from worlds.world import World
 from chain.source import ChainTx
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import WalletComplete

@@ -56,7 +56,7 @@ class TakeoverHistory(ProgramHistory):
         self.computers[0]._datadir.store_role_file.touch(0o600)
         # A module that is first imported under the patch would keep it for ever.
         for module in (
-            "cli.stored_client",
+            "cli.common.stored_client",
             "_client.payments.results.confirming",
             "_client.stored_log.uploader",
         ):

@@ -10,8 +10,8 @@ from payments.history import ASK, Env, History
 from payments.oracle import FINAL
 
 from assent._client.addresses.addresses import address_for_key
-from assent._client.payment_state.event_log import EventApproval, EventDeposit, EventLog, WalletEvent
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.events.event_log import EventApproval, EventDeposit, EventLog, WalletEvent
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.upkeep import refresh
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import ClusterError
@@ -148,7 +148,7 @@ def test_a_refresh_that_finds_no_change_writes_nothing(history, reader, monkeypa
     version = wallet.book.version()
     refresh(wallet.ledger)
     assert wallet.book.version() == version
-    monkeypatch.delattr("assent._client.payment_state.reporting.payment_updates")
+    monkeypatch.delattr("assent._client.payment_state.events.reporting.payment_updates")
     refresh(wallet.ledger)  # nor does it compare the same state twice
 
 

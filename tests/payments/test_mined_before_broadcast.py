@@ -4,7 +4,7 @@ import pytest
 from payments.computer import Crash
 from payments.history import Env
 
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.rules.model import Attempt
 from assent._client.payments.driving.broadcasting import Broadcaster
 
 

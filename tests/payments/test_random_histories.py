@@ -27,9 +27,9 @@ from payments.oracle import FINAL
 from payments.programs import ProgramHistory
 from payments.stand_ins import Setting
 
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.results.results import Outcome
-from cluster.protocol.records.payments import StopReason
+from cluster.protocol.records.client.payments import StopReason
 
 HISTORIES = int(os.environ.get("ASSENT_PAYMENT_HISTORIES", "100"))
 SEED = int(os.environ.get("ASSENT_PAYMENT_SEED", "1"))

@@ -8,11 +8,13 @@ import pytest
 from payments.history import ASK, Env, History
 
 from assent._client.addresses import addresses
-from assent._client.payment_state import ledger, machine, queue
-from assent._client.payment_state.graph import TxGraph
-from assent._client.payment_state.index import PaymentIndex
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state import ledger
+from assent._client.payment_state.database import queue
+from assent._client.payment_state.database.index import PaymentIndex
+from assent._client.payment_state.rules import machine
+from assent._client.payment_state.rules.graph import TxGraph
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.drafting.drafting import read_payment
@@ -22,7 +24,7 @@ from assent._client.payments.programs import accepting
 from assent._client.payments.repeats import repeats
 from assent._client.signing import signing
 from assent.service.worker import WalletWorker
-from cluster.protocol.records.payments import StopReason
+from cluster.protocol.records.client.payments import StopReason
 from cluster.protocol.wallets.lanes import Lane
 
 WITHHOLD = Env("withhold")

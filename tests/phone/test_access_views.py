@@ -10,7 +10,7 @@ from handset.viewer import MAKE_PASSKEY, SOLO
 from worlds.seated_phone import MemoryHost
 
 from cluster.errors import PeerError
-from cluster.features.phone.device.pairing import KEY_USED
+from cluster.features.phone.device.joining.pairing import KEY_USED
 
 RESTORE = f"#r=localhost:1/{'0' * 32}"
 

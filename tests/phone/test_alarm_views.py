@@ -3,9 +3,9 @@
 import re
 
 from assent._client.status.node_alarms import _HAPPENED, is_often_brief
-from cluster.admin import node_facts
-from cluster.admin.status_replies import Alarm
-from cluster.protocol.records.oracles import ORACLE_CONFLICT
+from cluster.admin.control.status_replies import Alarm
+from cluster.admin.status import node_facts
+from cluster.protocol.records.signer.oracles import ORACLE_CONFLICT
 from cluster.signer.node.deciding import chain
 from cluster.signer.peers.lives import ROLLED_BACK, TWO_LIVES
 from policy.judging.tags import CHAIN_TAGS

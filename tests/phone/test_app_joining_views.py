@@ -14,8 +14,8 @@ from worlds.plans import ready_plan
 from worlds.seated_phone import MemoryHost
 
 from cluster.errors import PeerError
-from cluster.features.phone.device.pairing import KEY_USED
-from cluster.features.phone.device.plan import plan_shown
+from cluster.features.phone.device.joining.pairing import KEY_USED
+from cluster.features.phone.device.joining.plan import plan_shown
 from cluster.protocol.keys.seed import Seed
 
 INVITATION, RESTORE, MOVED = (

@@ -12,7 +12,7 @@ from handset.browser import TERMINAL_TEXT
 from handset.standin import PAGE
 
 from cluster.features.phone import device
-from cluster.protocol.requests.payment_stages import Stage
+from cluster.protocol.requests.service.payment_stages import Stage
 from phone.build.shell import carried
 from policy.judging.tags import CHAIN_TAGS
 
@@ -76,7 +76,7 @@ def test_the_app_says_nothing_that_is_true_only_of_the_web_page(texts, modules):
 def test_nor_do_the_errors_of_the_phones_python():
     errors = [
         text.value
-        for path in Path(device.__file__).parent.glob("*.py")
+        for path in Path(device.__file__).parent.rglob("*.py")
         for call in ast.walk(ast.parse(path.read_text()))
         if isinstance(call, ast.Call) and any(option.arg == "code" for option in call.keywords)
         for argument in call.args
@@ -89,7 +89,7 @@ def test_nor_do_the_errors_of_the_phones_python():
 
 
 def test_no_text_advises_opening_a_link(texts):
-    python = [path.read_text() for path in Path(device.__file__).parent.glob("*.py")]
+    python = [path.read_text() for path in Path(device.__file__).parent.rglob("*.py")]
     shown = [text for forms in texts.values() for text in forms.values()]
     advice = re.compile(r"\bopen (the|its|this)( new)? (link|invitation)", re.IGNORECASE)
     assert [hit[0] for text in (*shown, *python) if (hit := advice.search(text))] == []
@@ -143,7 +143,7 @@ def test_no_module_has_a_sentence_of_its_own(modules):
 def test_each_stage_has_its_texts_and_one_tone(texts):
     parts = {f"stage.{stage}.{part}" for stage in Stage for part in ("short", "title", "lead")}
     assert parts == {key for key in texts if key.startswith("stage.")}
-    module = json.dumps((PAGE / "views" / "stages.mjs").as_uri())
+    module = json.dumps((PAGE / "views/wallet/stages.mjs").as_uri())
     script = (
         f"import({module}).then((all) => console.log(JSON.stringify({json.dumps([*Stage])}.map(all.toneOf))))"
     )

@@ -7,8 +7,8 @@ from cluster.io.settings.named_amounts import typed_parts
 from cluster.io.settings.payee_files import with_payee_lists
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.amount_changes import WalletShape
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.amount_changes import WalletShape
+from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.signer.node.owner_commands import Freeze, PolicyProposed
 from taproot import Network
 

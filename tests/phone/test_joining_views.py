@@ -25,8 +25,8 @@ from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, P
 from cluster.features.pairing.protocol.keygen import Awaited
 from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
 from cluster.features.pairing.signer import starting_policy
-from cluster.features.phone.device.pairing import mainnet_warning
-from cluster.features.phone.device.plan import plan_shown
+from cluster.features.phone.device.joining.pairing import mainnet_warning
+from cluster.features.phone.device.joining.plan import plan_shown
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.wallets.origin import origin_of
 from cluster.signer.judge.profiles import Texts

@@ -165,7 +165,9 @@ def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(
 
 
 def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler, looked, monkeypatch):
-    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda roster_store, edits: True)
+    monkeypatch.setattr(
+        "cluster.admin.members.node_changes.needs_acknowledgement", lambda roster_store, edits: True
+    )
     at = handler()
     world, phone = at.world, at.phone
     world.node("phone").members.counts_delays = False

@@ -23,13 +23,14 @@ from worlds.lnurl_server import SOLD
 from worlds.offers import invoice_error
 
 from assent.ui.server import DashboardServer, page_files
+from cluster.admin.control.pending import InvoiceOrdered
+from cluster.admin.control.replies import GrantLeftHere
 from cluster.admin.facts import grant_facts
-from cluster.admin.pending import InvoiceOrdered
-from cluster.admin.replies import GrantLeftHere
 from cluster.errors import Refused
 from lightning.onion.messages import INVOICE_ERROR
 from policy.judging.grants import ANY_COUNT, Grant
-from taproot import OFFER, offers
+from taproot import OFFER
+from taproot.lightning import offers
 
 LONG = HOSTILE + "W" * 400
 DOUBLE_TAP = "void [0, 1].forEach(() => document.querySelector('main .key').click())"

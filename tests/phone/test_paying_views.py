@@ -299,7 +299,7 @@ def test_each_address_comes_from_the_first_device(at, looked):
 
 
 def test_a_moved_wallet_shows_no_address_although_the_first_device_hands_one_out(at, monkeypatch):
-    monkeypatch.setattr("cluster.admin.app_views.is_moved", lambda board, wallet: True)
+    monkeypatch.setattr("cluster.admin.status.app_views.is_moved", lambda board, wallet: True)
     at.worker.acts["new-address"] = lambda **_: {"index": 3, "is_reserved": True}
     at.phone.press("Receive")
     at.phone.reads("This wallet has been moved")

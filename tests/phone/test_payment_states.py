@@ -10,16 +10,13 @@ from handset.viewer import Viewer
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from assent._client.payment_state.model import InvoiceStage
-from cluster.admin.pending import InvoiceOrdered
+from assent._client.payment_state.rules.model import InvoiceStage
+from cluster.admin.control.pending import InvoiceOrdered
 from cluster.errors import PeerError, Refused
-from cluster.protocol.records.payment_terms import PaymentCondition, Status
-from cluster.protocol.records.payments import StopReason
-from cluster.protocol.requests.channel_results import ChannelPhase
-from cluster.protocol.requests.payment_results import (
-    NodeVerdict,
-    OutputInfo,
-)
+from cluster.protocol.records.client.payment_terms import PaymentCondition, Status
+from cluster.protocol.records.client.payments import StopReason
+from cluster.protocol.requests.service.channel_results import ChannelPhase
+from cluster.protocol.requests.service.payment_results import NodeVerdict, OutputInfo
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}' + "x" * 150
 

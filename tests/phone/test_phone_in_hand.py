@@ -22,7 +22,7 @@ from worlds.provider import Provider
 from worlds.spends import STRANGER, payment
 from worlds.swaps import invoice
 
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.known_wallet import known_wallet
 from cluster.process.control_socket import process_at
 
 pytestmark = pytest.mark.patient

@@ -7,7 +7,7 @@ import pytest
 from handset.holding import STARTS_S, Held
 from worlds.proof_texts import IMITATION
 
-from taproot.message_proofs import verify_message
+from taproot.messages.message_proofs import verify_message
 
 pytestmark = pytest.mark.patient
 

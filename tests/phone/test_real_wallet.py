@@ -9,8 +9,8 @@ from handset.viewer import MAKE_PASSKEY, SOLO
 from worlds.btcd import MINER
 from worlds.phone_app import PhoneApp
 
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.protocol.requests.subject import request_number
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
 
 @pytest.fixture

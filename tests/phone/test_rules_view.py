@@ -2,12 +2,12 @@
 
 from worlds.suppliers import COMPANY, address
 
-from cluster.admin.node_policies import NodePolicies, NodePolicy, NotShown
-from cluster.features.phone.device.person_policies import MAX_TEXT_CHARS, explain_within_limits
+from cluster.admin.policy.node_policies import NodePolicies, NodePolicy, NotShown
+from cluster.features.phone.device.approver.person_policies import MAX_TEXT_CHARS, explain_within_limits
 from cluster.features.phone.device.policy_facts import policy_facts
 
 MARKUP = "<img src=x onerror=window.hit=1>"
-NOTICES_A_DAY_LATER = """import("./views/node-rules.mjs").then(({ gaps, nodePolicies }) => {
+NOTICES_A_DAY_LATER = """import("./views/rules/node-rules.mjs").then(({ gaps, nodePolicies }) => {
   const { now } = Date, read = nodePolicies({ chores: { every: () => "" } }, "savings");
   Date.now = () => now() + 86_400_000;
   const notices = gaps(read);

@@ -3,7 +3,7 @@
 import pytest
 from worlds.btcd import MINER
 
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from phone.test_real_wallet import real  # noqa: F401
 
 

@@ -13,11 +13,11 @@ from worlds.waiting import eventually
 
 from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.protocol.board.payee_drafts import Draft
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.amount_changes import WalletShape
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.amount_changes import WalletShape
+from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer
 
 POLICY = texts("tiers").text.partition("\ntests:")[0].replace("[offline]", "[role2]")

@@ -11,7 +11,7 @@ from worlds.spends import STRANGER, payment
 from worlds.suppliers import ACME, address
 from worlds.waiting import eventually
 
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.known_wallet import known_wallet
 from assent.node import Node
 
 pytestmark = pytest.mark.patient

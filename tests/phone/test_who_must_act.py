@@ -18,7 +18,7 @@ pytestmark = pytest.mark.skipif(
 TREASURER = Act("approve", 1, ("ben", "cara"), "treasurer", 1, 2)
 
 
-def said(expression, view="still.mjs"):
+def said(expression, view="requests/still.mjs"):
     module = json.dumps((PAGE / "views" / view).as_uri())
     script = f"import({module}).then((page) => console.log(JSON.stringify({expression} ?? null)))"
     return json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)

@@ -7,7 +7,7 @@ import pytest
 from e2e.tour import REPOSITORY
 
 from assent.cli.commands import run
-from cluster.features.channels.signer.policy import channel_policy_lines
+from cluster.features.channels.signer.setup.policy import channel_policy_lines
 from cluster.io.settings.files import profile_of_texts
 from cluster.signer.judge.profiles import Profiles
 from policy.exposure.losses import DAY, _of_rule

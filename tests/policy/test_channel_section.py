@@ -9,14 +9,14 @@ from profiles.shipped import shipped, texts
 
 from assent.cli.commands import run
 from assent_migrations.previous_policies import PREVIOUS_POLICIES
-from cluster.features.channels.signer.policy import (
+from cluster.features.channels.signer.setup.policy import (
     channel_policy_lines,
     first_channel_policy,
     first_channel_texts,
 )
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.signer.judge.profiles import Profiles, Texts
 from lightning.book import BOOK_TAG
 from lightning.claims import ClaimTag
@@ -26,7 +26,7 @@ from policy.explaining.channel_rules import RULES
 from policy.explaining.prose import explain_profile
 from policy.explaining.reference import reference
 from policy.exposure.survey import CHANNELS_ASSUMED, survey
-from policy.judging import channel_tags
+from policy.judging.lightning import channel_tags
 from policy.judging.registry import TAGS
 from policy.linting.profile import Severity, lint
 from policy.profile.named_wallets import NamedWallet

@@ -16,7 +16,7 @@ from assent._device.policies.copied_rules import (
     with_rescue_to,
 )
 from assent._device.policies.profile_files import profile_of, profiles_of, read_profile_files
-from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.channels.signer.setup.policy import first_channel_texts
 from cluster.protocol.records.log import NO_WALLET
 
 NAMES = ["solo", "company", "home", "enterprise/security", "enterprise/cold"]

@@ -24,8 +24,8 @@ from profiles.harness import (
 from worlds.values import replace
 
 from policy.budget.clock import ClockReading
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts, WayFacts
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.cases import CaseSwap
 from policy.profile.made_up_swaps import made_up_payment
 from taproot import Network

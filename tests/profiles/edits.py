@@ -15,12 +15,12 @@ from worlds.values import replace
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
-from policy.judging.condition import LIMITS, read_flag
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
-from policy.judging.when_times import DAYS
+from policy.judging.when.condition import LIMITS, read_flag
+from policy.judging.when.conditions import CONDITIONS
+from policy.judging.when.when_times import DAYS
 from policy.profile.actions import Action, Ask, Wait
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Clause, Deny, IntentRule, Profile, Tier, Written

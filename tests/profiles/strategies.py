@@ -32,8 +32,8 @@ from worlds.values import replace
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts, OwnerSaid
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.actions import Action, Ask, Wait
 from policy.profile.profile import Clause, Deny, IntentRule, Profile, Tier, Written
 from policy.profile.setting import SETTINGS, Stricter

@@ -21,7 +21,7 @@ from worlds.waiting import eventually
 import assent
 from assent._client.tokens.tokens import TokenOrder, create_token
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.tokens import Scope
 
 pytestmark = pytest.mark.ordered
 

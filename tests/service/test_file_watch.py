@@ -13,7 +13,7 @@ from assent._client.datadir.file_watch import FileWatch, wake_log_watches
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.io.walletdb.sqlite_file import SqliteFile
-from cluster.protocol.records.clocks import BootRecord
+from cluster.protocol.records.signer.clocks import BootRecord
 from cluster.protocol.records.table import note
 
 WALLET = bytes(32)

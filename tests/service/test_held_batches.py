@@ -9,7 +9,7 @@ from worlds.paper_queue import submission
 from assent._client.payments.planning.batches import form_batches, part_of_batch
 from assent._client.payments.results.listing import find_payment
 from assent.cli.commands import run
-from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.records.client.payments import StopReason, StopRecord
 
 
 def batched(tmp_path, monkeypatch, capsys, *, is_signed=False):

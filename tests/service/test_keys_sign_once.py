@@ -12,7 +12,7 @@ from assent._client.payments.planning.replacing import ReplacementPlanner
 from assent._client.payments.programs.token_changes import change_payment
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.payments import Role
+from cluster.protocol.records.client.payments import Role
 from cluster.protocol.records.table import read
 
 

@@ -20,7 +20,7 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.planning.plan import commit
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from cluster.protocol.requests.request_store import Quota
 from taproot import Network, script_to_address
 

@@ -22,14 +22,14 @@ from worlds.stored_clients import Faults, restart, turn_on
 
 from assent._client.deliveries import channels
 from assent._client.deliveries.posting import NotDelivered
-from assent._client.payment_state.event_log import EventDeposit, EventType, WalletEvent
+from assent._client.payment_state.events.event_log import EventDeposit, EventType, WalletEvent
 from assent._client.settings.service_config import parse_service_config
 from assent._client.stored_log.uploader import forget_uploader
 from assent.service.delivery.destinations import Destination, destinations
 from assent.service.delivery.notices import event_notice
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.client.moves import MoveRecord
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Answer
 

@@ -12,7 +12,7 @@ from worlds.prometheus import values_in
 from worlds.served import PASSPHRASE, ServedCluster
 from worlds.waiting import eventually
 
-from assent.cli.oracle_status import node_lines
+from assent.cli.status.oracle_status import node_lines
 from assent.demo.local_cluster import COORDINATOR
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed

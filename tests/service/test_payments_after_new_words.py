@@ -19,7 +19,7 @@ from assent._device.directory.locating import NEXT_KEY
 from assent._device.renewal.client_key import pass_on_everything, pass_on_history
 from assent.cli.commands import run
 from cluster.process.party import opened
-from cluster.protocol.records.payments import RenewedRecord
+from cluster.protocol.records.client.payments import RenewedRecord
 from cluster.signer.node.owner_commands import Suspend
 
 NOW = ("--wait", "0s")

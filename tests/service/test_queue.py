@@ -10,12 +10,12 @@ from msgspec import structs
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, script_of, submission
 
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.programs.accepting import accept, check_owner
 from assent._client.payments.results.counting import count_payments
 from assent._client.tokens.tokens import revoke_token
 from cluster.errors import Refused
-from cluster.protocol.records.payments import QueuedRecord
+from cluster.protocol.records.client.payments import QueuedRecord
 from taproot import Network, script_to_address
 
 ASKING = POLICY.replace("then: approve", "then: ask")

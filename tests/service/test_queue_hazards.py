@@ -30,7 +30,7 @@ from assent.phone.reports import overview
 from cluster.errors import ClusterError
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.protocol.records.payments import PaymentKind, Role
+from cluster.protocol.records.client.payments import PaymentKind, Role
 from cluster.protocol.requests.request_store import Quota
 from taproot import Network, script_to_address
 

@@ -13,7 +13,7 @@ from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
 from cluster.errors import Waiting
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests.wallet_payloads import DraftCancel
+from cluster.protocol.requests.service.wallet_payloads import DraftCancel
 
 
 def test_claims_and_a_cancellation_go_before_a_repeated_question(tmp_path, monkeypatch, capsys):

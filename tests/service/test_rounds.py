@@ -12,7 +12,7 @@ from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 from worlds.spends import RESCUE
 
-from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.database.index import PaymentIndex
 from assent._client.payment_state.refused_coins import Objection
 from assent._client.payments.driving.driver import Driver
 from assent._client.payments.planning.starting import PaymentPlanner

@@ -17,7 +17,7 @@ from worlds.paper_loops import SATS, lending, looper  # noqa: F401
 from worlds.reverse_provider import onchain_sats
 
 from assent._client.channels.loop_out.results import LoopOutStatus
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.settings.loop_out_config import LoopOutConfig
 from assent._client.settings.service_config import HttpConfig, parse_service_config
 from assent._client.tokens.tokens import revoke_token
@@ -28,7 +28,7 @@ from assent.service.loop_outs import is_short, may_follow, start_if_due
 from chain.source import ChainTx
 from cluster.errors import Refused
 from cluster.io.settings.strict_yaml import SettingsError
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.bolt3.tx import Input, Output, Tx
 
 # ruff: noqa: F811

@@ -29,8 +29,8 @@ from cluster.errors import ClusterError
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
 from cluster.process.control_socket import ControlServer
+from cluster.process.settings.config import Config, write_config
 from policy.profile.tree import Fields
 from tools.config_doc import SERVICE_SECTIONS
 
@@ -301,7 +301,7 @@ def test_a_value_stays_out_of_an_error_in_any_words(text, monkeypatch):
 def test_a_price_and_an_address_need_no_editor_and_a_repeat_adds_none(
     datadir: DataDir, configure: Configure, monkeypatch: pytest.MonkeyPatch, before: str
 ) -> None:
-    monkeypatch.setattr("assent.cli.service_configure._wallet_fault", lambda *_: None)
+    monkeypatch.setattr("assent.cli.device.service_configure._wallet_fault", lambda *_: None)
     write_private(service_file(datadir), before.encode())
     configure("--public", "https://news.example", "--price", "500sat", "--address", "tips")
     configure("--price", "700sat", "--address", "tips")

@@ -6,7 +6,7 @@ from worlds.btcd import MINER
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from taproot import Network, address_to_script
 
 PAY = ("pay", MINER, "30_000sat", "--fee", "9sat/vB", "--wait", "0s", "--key")

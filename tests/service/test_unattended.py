@@ -48,7 +48,7 @@ from cluster.io.storage.files import write_private
 from cluster.io.walletdb.sqlite_file import SqliteFile
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Network, address_to_script
 
 

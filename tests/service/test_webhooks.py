@@ -24,7 +24,7 @@ from worlds.stored_clients import Faults, standby_of, take_over, turn_on
 
 from assent._client.deliveries import webhook_backlog
 from assent._client.keeping import keep_all
-from assent._client.payment_state.event_log import Change, EventDeposit, EventLog, EventType
+from assent._client.payment_state.events.event_log import Change, EventDeposit, EventLog, EventType
 from assent._client.retrying import ServiceTrouble
 from assent._client.settings.service_config import parse_service_config
 from assent._client.stored_log.uploader import forget_uploader
@@ -32,7 +32,7 @@ from assent.service.delivery.destinations import Destination, destinations
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import opened
-from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.client.own import LabelRecord
 
 SECRET, OTHER_SECRET = ("whsec_" + base64.b64encode(byte * 32).decode() for byte in (b"a", b"b"))
 HOUR_S, DAY_S = 3600, 24 * 3600

@@ -25,7 +25,7 @@ from chain.source import NoEvidence
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address

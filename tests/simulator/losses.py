@@ -17,9 +17,6 @@ from worlds.wire import honest
 
 from cluster.features.audit import Finding
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.drills import DrillSigned
-from cluster.protocol.records.heads import LineageRecord, PeerDoubted, PeerHeads, QuarantineRecord
 from cluster.protocol.records.journal import (
     CopyConfirmed,
     RosterRecord,
@@ -29,6 +26,9 @@ from cluster.protocol.records.journal import (
     WalletRecord,
 )
 from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.drills import DrillSigned
+from cluster.protocol.records.signer.heads import LineageRecord, PeerDoubted, PeerHeads, QuarantineRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.wallet import Wallet, known_keys
 from cluster.signer.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerCommand, QuarantineEnded

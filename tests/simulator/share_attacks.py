@@ -26,8 +26,8 @@ from cluster.protocol.members.dealing_statements import (
 )
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT, statement_id
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.members import Link
 from cluster.signer.node.vault import Vault
 from frost.reshare import accuse
 from frost.reshare.signatures import Purpose, sign

@@ -23,10 +23,10 @@ from cluster.io.storage.store import Store
 from cluster.io.storage.transcript_file import TranscriptFile
 from cluster.protocol.machine.step import Now, Outgoing, Step
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.heads import LineageRecord
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import NO_WALLET, Head, Record
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.heads import LineageRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.wallet import Wallet

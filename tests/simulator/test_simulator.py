@@ -25,7 +25,7 @@ from simulator.simulated import Kind, Shape, prepared
 from worlds.repeats import FEW
 
 from cluster.protocol.messages.statements import Statement
-from cluster.protocol.records.heads import LineageRecord
+from cluster.protocol.records.signer.heads import LineageRecord
 from cluster.protocol.records.table import read
 from cluster.signer.node.members.member_rules import Delay
 from cluster.signer.node.owner_commands import QuarantineEnded

@@ -2,7 +2,7 @@
 
 from stored.differences import differences
 
-from cluster.admin.news_requests import GetNews
+from cluster.admin.control.news_requests import GetNews
 
 FIRST_WITH_BOARD = 16
 

@@ -18,7 +18,7 @@ from worlds.ports import free_port
 from assent._client.session import ClientSession
 from assent._client.syncing.state import open_wallet
 from assent.cli.commands import run
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.known_wallet import known_wallet
 from assent.events import ignore
 from chain.source import ChainTx
 from cluster.errors import PeerError, Waiting

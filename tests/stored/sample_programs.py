@@ -17,7 +17,7 @@ from worlds.paper_queue import submission
 from assent._client.channels.invoices.receipts import ReceiptWatch
 from assent._client.channels.invoices.unstored import mac_key, mac_of
 from assent._client.datadir.records import wallet_of, wallets_of_client
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.batches import form_batches
 from assent._client.payments.programs.accepting import accept
@@ -25,11 +25,11 @@ from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.tokens.connections import AppLimits, create_connection
 from assent._client.tokens.tokens import TokenOrder, TokenStore
 from assent.events import ignore
-from cluster.features.channels.protocol.payments import InvoiceNews, News
+from cluster.features.channels.protocol.clients.payments import InvoiceNews, News
 from cluster.features.channels.protocol.unstored import LOCK_SIZE, Metadata
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.tokens import Scope
 from lightning.preimages import InvoiceLock
 
 

@@ -6,12 +6,12 @@ from worlds.refusing import OTHER
 from worlds.rejecting import Firm
 from worlds.values import replace
 
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import MessageSigner, seal_message, stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Kind
-from cluster.protocol.messages.people import PassedReply
+from cluster.protocol.messages.spending.people import PassedReply
 from cluster.protocol.records.journal import ApproverReplyRecord
-from cluster.protocol.records.precedents import KeptReplyRecord
+from cluster.protocol.records.signer.precedents import KeptReplyRecord
 from cluster.signer.node.requests.refused_payees import Said
 
 

@@ -5,8 +5,8 @@ from msgspec import Struct, msgpack
 
 from assent_migrations.layouts import LAYOUTS, Layout, as_stored
 from cluster.protocol.members.statements import read_statement
+from cluster.protocol.messages.changes.members import Statement
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import Statement
 
 
 class Grown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

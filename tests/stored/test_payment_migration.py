@@ -11,7 +11,7 @@ from stored.old_payments import DAY_S, OldClient
 from assent_migrations.payments.rows import OLD_TABLES, parse_intention
 from cluster.admin.dates import local_date
 from cluster.process.party import opened
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 
 CONFIRMED = ("confirmed", "unreported", "bumped and mined", "rent without a row")
 ASKED = (

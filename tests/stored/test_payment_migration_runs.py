@@ -18,7 +18,7 @@ from worlds.homely import PASS
 from assent._client.books.holdings import balance
 from assent._client.syncing.state import open_wallet
 from assent.cli.commands import run
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.known_wallet import known_wallet
 from assent.events import ignore
 from assent_migrations.old_payments import restore_old_requests
 from assent_migrations.payments import steps

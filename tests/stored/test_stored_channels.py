@@ -10,8 +10,8 @@ from worlds import nested
 from worlds.audited_worlds import audit_of
 from worlds.channel_members import HOST, OTHER
 
-from cluster.features.channels.protocol.movements import AskMovements, MovementCursor
-from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices, Progress
+from cluster.features.channels.protocol.clients.movements import AskMovements, MovementCursor
+from cluster.features.channels.protocol.clients.payments import AskInvoices, PayInvoices, Progress
 from cluster.features.channels.signer.part import channels_of
 from cluster.signer.node.owner_commands import Answer
 from lightning.invoices import read_payable

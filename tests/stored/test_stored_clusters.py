@@ -15,7 +15,7 @@ from worlds.spends import payment
 from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT
-from cluster.admin.news_requests import GetNews
+from cluster.admin.control.news_requests import GetNews
 from cluster.devices.asked import ClientRequest
 
 

@@ -17,7 +17,7 @@ from cluster.errors import Refused
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.board.board import Board
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 
 pytestmark = pytest.mark.ordered
 

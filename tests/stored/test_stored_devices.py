@@ -18,7 +18,7 @@ from worlds.paper_queue import submission
 from worlds.repeats import FEW
 
 from assent._client.members.known import known_members
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.payments.programs.accepting import accept
 from assent._client.tokens.connections import Connections
 from assent.demo.chain_server import ChainServer

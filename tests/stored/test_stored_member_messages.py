@@ -8,8 +8,8 @@ from stored.stored_channels import SAMPLES
 from worlds.channel_fellows import Unhosted
 from worlds.channels import Cluster
 
-from cluster.features.channels.protocol.exchange import Ask
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
+from cluster.features.channels.protocol.members.exchange import Ask
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
 from cluster.features.channels.signer.fellows import _parsed, _payloads
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.codec import open_message

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.features.phone.device.first_device import FirstDevice
+from cluster.features.phone.device.wallet.first_device import FirstDevice
 
 WITHOUT_TAILS = bytes.fromhex(
     "92329aa86f7665727669657797010203040506076e08a091dc0016d9203131313131313131313131313131313131313131313131"

@@ -25,8 +25,8 @@ from taproot import (
     reading,
     signing_tasks,
 )
+from taproot.lightning.reverse_swaps import reverse_lockup
 from taproot.refusals import NotProven
-from taproot.reverse_swaps import reverse_lockup
 from taproot.spend import NODE, LoopTerms
 
 SIGNER = LoneSigner("refusals")

@@ -16,7 +16,7 @@ from assent.ui.dashboard import Dashboard
 from assent.ui.node_seat import NodeSeat
 from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, GetCoins, GetNames
+from cluster.protocol.requests.service.list_payloads import COINS_PER_PAGE, GetCoins, GetNames
 from taproot import Network, script_to_address
 
 

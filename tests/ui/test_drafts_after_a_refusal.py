@@ -15,7 +15,7 @@ from ui.test_batches_and_lists import address, file_of, page, pocket  # noqa: F4
 from worlds.paper_money import a_home
 from worlds.spends import payment
 
-from cluster.features.phone.device.wallet_acts import Draft
+from cluster.features.phone.device.wallet.wallet_acts import Draft
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script
 

@@ -19,8 +19,8 @@ from assent._client.books.rows import Row, RowKind
 from assent.ui.history import PAGE, History, KeptRows
 from cluster.errors import PeerError
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.books_payloads import BooksPart
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.books_payloads import BooksPart
 
 START_S, DAY_S = 1_700_000_000, 86_400
 

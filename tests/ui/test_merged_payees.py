@@ -1,7 +1,7 @@
 """The dashboard adds what its client knows of a payee to what its node knows, and drops no warning."""
 
 from assent.ui.paying import _merged
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.payees.shown import Payment
 
 

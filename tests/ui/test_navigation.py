@@ -97,7 +97,7 @@ FAIL_OFTEN = """import("/chores.mjs").then(async ({ Chores }) => {
 
 # The oldest request only waits for a delay, and the first device does not list it. Twenty newer ones ask the owner.
 PHONE_HOME = """Promise.all(
-  [import("/views/home.mjs"), import("/views/history.mjs"), import("/dom.mjs")],
+  [import("/views/wallet/home.mjs"), import("/views/wallet/history.mjs"), import("/dom.mjs")],
 ).then(([{ home }, { history }, { el }]) => {
   Object.assign(window, { asking: 20, at: { name: "home" } });
   window.requests = Array.from({ length: 21 }, (_, id) => ({
@@ -234,9 +234,9 @@ def test_a_late_result_does_not_replace_the_freeze_view(page, goes_back, view):
 @pytest.mark.parametrize(
     "view",
     [
-        ("alarm", "alarm", {"id": "ended"}, {"alarms": []}),
-        ("policy", "change", {"text": "version: 1"}, {"policies": []}),
-        ("receive", "receive", {}, {"index": 0}),
+        ("requests/alarm", "alarm", {"id": "ended"}, {"alarms": []}),
+        ("rules/policy", "change", {"text": "version: 1"}, {"policies": []}),
+        ("wallet/receive", "receive", {}, {"index": 0}),
     ],
     ids=lambda view: view[1],
 )

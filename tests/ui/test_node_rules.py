@@ -5,7 +5,7 @@ from profiles.shipped import texts
 from ui.test_bookkeeping import look
 from ui.test_overview import act, pytestmark, served  # noqa: F401
 
-from cluster.admin.node_policies import NodePolicies, NodePolicy, NotShown
+from cluster.admin.policy.node_policies import NodePolicies, NodePolicy, NotShown
 from cluster.features.phone.device.policy_facts import policy_facts
 
 

@@ -22,7 +22,7 @@ from assent.cli.commands import run
 from assent.cli.money.payments import _WORDS
 from chain.source import ChainTx
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payment_stages import NOBODY_PAID, Stage
+from cluster.protocol.requests.service.payment_stages import NOBODY_PAID, Stage
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 from taproot import Network, script_to_address
 

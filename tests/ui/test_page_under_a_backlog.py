@@ -12,8 +12,8 @@ from worlds.spends import STRANGER, payment
 
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent.ui.treasurer import _Link
-from cluster.admin.requests import ListOpen, ListPending
-from cluster.features.phone.device import person
+from cluster.admin.control.requests import ListOpen, ListPending
+from cluster.features.phone.device.approver import person
 
 
 def ask_for(world, wallet, count):

@@ -7,16 +7,13 @@ from msgspec.structs import replace
 from ui.test_acts import Page
 from worlds.waiting import eventually
 
-from assent._client.payment_state.model import InvoiceStage
+from assent._client.payment_state.rules.model import InvoiceStage
 from assent.phone import reports
 from chain.source import ChainTx
-from cluster.features.phone.device.payment_facts import payment_facts
+from cluster.features.phone.device.wallet.payment_facts import payment_facts
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.payment_results import (
-    InvoiceProgress,
-    PaymentInfo,
-)
+from cluster.protocol.requests.service.payment_results import InvoiceProgress, PaymentInfo
 
 
 def test_an_invoice_is_paid_once(home, pocket, provider):  # noqa: F811

@@ -12,7 +12,7 @@ from worlds.waiting import PATIENCE_S
 # A dashboard with a request that never ends, in a thread that Python's exit would wait for.
 STUCK = """
 import signal, sys, threading, types
-import assent.cli.ui as ui
+import assent.cli.device.ui as ui
 signal.signal(signal.SIGINT, signal.default_int_handler)
 threading.Thread(target=threading.Event().wait).start()
 ui.Dashboard = lambda *_: types.SimpleNamespace(act=None, close=threading.Event().wait, is_confirming=lambda: {})

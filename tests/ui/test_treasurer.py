@@ -7,7 +7,7 @@ from worlds.office import Office
 from worlds.world import World
 
 from assent.ui.treasurer import Treasurer, _Link
-from cluster.admin.request_details import approvals_at_approver
+from cluster.admin.signing.request_details import approvals_at_approver
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.messages.kinds import Kind

@@ -9,7 +9,7 @@ from msgspec import to_builtins
 from ui.test_batches_and_lists import address
 from ui.test_true_words import DRAFT, ORDER, browser, opens, page, pytestmark, replies  # noqa: F401
 
-from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recognition
+from cluster.protocol.messages.spending.payee_facts import OtherPayee, PayeeStatus, Recognition
 from cluster.protocol.payees.recognising import Paid
 from cluster.protocol.payees.shown import payments_shown
 from taproot import Network, address_to_script

@@ -19,7 +19,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode, seal_message, stored_message
-from cluster.protocol.messages.offline import ROUND_TRIP_MS, BundleAsk, Outcome
+from cluster.protocol.messages.spending.offline import ROUND_TRIP_MS, BundleAsk, Outcome
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.table import note, read

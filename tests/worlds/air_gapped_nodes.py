@@ -11,7 +11,7 @@ from worlds.nodes import OPEN, NodeWorld
 from cluster.features.airgap.device.members import answer_without_bundle
 from cluster.protocol.members.exchange import accept, everything
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.records.table import note
 
 SPARE = "node2"

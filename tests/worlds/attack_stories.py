@@ -14,7 +14,7 @@ from worlds.siege import BTC, DAY_MS, HOUR_MS, Siege, jumped
 
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedMessage, Verdict
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.grants import GrantBody, sign_grant

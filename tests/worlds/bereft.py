@@ -13,9 +13,9 @@ from worlds.rescuing import Rescue, RescueWorld
 from worlds.spends import STRANGER
 from worlds.started import RESCUE, TREASURERS, StartedWorld
 
-from cluster.devices.approver_records import ApproverRecords
+from cluster.devices.approver.approver_records import ApproverRecords
+from cluster.devices.approver.person import Person
 from cluster.devices.client_views import SigningView
-from cluster.devices.person import Person
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
 from cluster.features.phone.device.vault import AskingJudge
 from cluster.io.settings.files import profile_of_texts

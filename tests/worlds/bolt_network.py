@@ -19,7 +19,7 @@ from lightning.onion.payloads import AMOUNT, EXPIRY, NEXT_CHANNEL, PATH_DATA, PA
 from lightning.routing.blinded import NEXT_SCID, RELAY
 from lightning.wire import messages as wire
 from lightning.wire.codec import Reader
-from taproot import bolt11
+from taproot.lightning import bolt11
 
 FINAL_DELTA = 80
 

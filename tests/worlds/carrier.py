@@ -6,9 +6,9 @@ import sys
 
 import click
 
-from assent.cli.call import common
+from assent.cli.common.call import common
+from assent.cli.common.output import Output, report_error
 from assent.cli.offline.transfer import give, giving_options, take, taking_options
-from assent.cli.output import Output, report_error
 from cluster.errors import ClusterError
 
 

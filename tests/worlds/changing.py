@@ -8,7 +8,7 @@ from worlds.world import TestIdentity
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import NoBody, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NoBody, Statement, StatementKind
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
@@ -16,7 +16,7 @@ from cluster.protocol.messages.kinds import Body as MessageBody
 from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.records.log import NO_WALLET, Body, Head
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.requests.changes.policy_changes import Terms
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from cluster.signer.node.policies.own_changes import Pending
 from cluster.signer.node.policies.peer_changes import PeerChange

@@ -19,7 +19,7 @@ from worlds.whole_export import entries_of
 from assent._client.books.export import Period
 from assent.ui.timeline import Timeline
 from chain.source import ChainTx
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.wire.messages import UpdateFulfillHtlc
 from taproot import WalletPath

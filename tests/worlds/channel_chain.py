@@ -16,14 +16,14 @@ from worlds.nested import share_key
 from chain.blocks import stripped_transaction
 from chain.source import Tip
 from cluster.features.channels.process.scan import ChannelScan
-from cluster.features.channels.protocol.claims import ClaimLeader
-from cluster.features.channels.protocol.orders import Orders, Publish
-from cluster.features.channels.protocol.payment_orders import ShowPreimage
+from cluster.features.channels.protocol.members.claims import ClaimLeader
+from cluster.features.channels.protocol.members.orders import Orders, Publish
+from cluster.features.channels.protocol.members.payment_orders import ShowPreimage
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, SignClaim
 from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, SignClaim
 from cluster.features.channels.signer import membership
 from cluster.features.channels.signer.batches import answer_batch
-from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.chain.claiming import Claiming
 from cluster.features.channels.signer.secrets import ChannelSecrets
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn

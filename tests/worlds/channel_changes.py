@@ -14,9 +14,10 @@ from worlds.nested import fresh
 from worlds.nodes import NodeWorld
 from worlds.policed import FRIENDS
 
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Request
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.handover import AskHandover
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.members.handover import AskHandover
+from cluster.features.channels.protocol.members.orders import (
     NOT_READY,
     AskExit,
     CatchUp,
@@ -25,7 +26,6 @@ from cluster.features.channels.protocol.orders import (
     Propose,
     Refused,
 )
-from cluster.features.channels.protocol.requests import CloseChannel, Request
 from cluster.features.channels.signer.part import channels_of
 from cluster.features.channels.signer.secrets import ChannelSecrets
 from cluster.protocol.members.nodes import Exit

@@ -36,7 +36,7 @@ from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.channels import worker_for
-from cluster.features.channels.protocol.payments import News
+from cluster.features.channels.protocol.clients.payments import News
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.links import Arrived
@@ -47,8 +47,8 @@ from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import encode, seal_message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.board import STATEMENT
+from cluster.protocol.records.client.payments import Origin, PaymentKind
 from cluster.protocol.records.journal import RosterRecord
-from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.public_part import read_public_part, write_public_part
 from lightning import values
@@ -162,7 +162,7 @@ class Purse:
         self.node, self.said, self.out = PaperNode(1), "", ""
         self.keys = keys_of(cluster, cluster.user)
         patch.setattr(Party, "keys", lambda party, seed: self.keys)
-        patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)
+        patch.setattr("assent.cli.common.call.Call.unlock", lambda call, datadir: None)
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.node)
         self._forget_earlier_tests(patch)
         self._patch_links(patch)

@@ -16,7 +16,7 @@ from worlds.ports import free_port
 from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done
-from cluster.admin.pending import CopyAwaited, WalletProposed
+from cluster.admin.control.pending import CopyAwaited, WalletProposed
 
 WALLET = "channels"
 MEMBERS = ("home", "office", "cloud", "cellar")

@@ -4,8 +4,8 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.orders import CatchUp, Orders, Propose
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.features.channels.protocol.members.orders import CatchUp, Orders, Propose
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind

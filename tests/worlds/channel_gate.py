@@ -9,10 +9,10 @@ from worlds.nested import fresh
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
-from cluster.features.channels.protocol import orders, signing_orders
+from cluster.features.channels.protocol.clients.requests import CloseChannel, OpenChannel, Request
 from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.members import orders, signing_orders
 from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import MessageSigner
@@ -36,8 +36,8 @@ from lightning.log.state import Proposal, State
 from lightning.log.steps import Entry, Fund, NamedSigners, Open, Sign, Take, Upgrade
 from lightning.terms import Terms
 from lightning.values import decode, encode
-from policy.judging.exit_coins import htlcs_cost_sats
 from policy.judging.facts import CoinFacts
+from policy.judging.lightning.exit_coins import htlcs_cost_sats
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 SATS, TIP, FEE_SATS, DAY_MS = 1_000_000, 500, 500, 86_400_000

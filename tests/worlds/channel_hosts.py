@@ -10,16 +10,16 @@ from worlds.controlled import call
 from worlds.nested import fresh
 
 from assent._device.recover.coordinator import coordinator_records
-from cluster.admin.channel_requests import ApproveHost
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.control.channel_requests import ApproveHost
+from cluster.admin.status.node_facts import backup_file_of
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host import ports
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.host_requests import AskHost, NameHost
-from cluster.features.channels.protocol.hosts import HostChange
-from cluster.features.channels.protocol.orders import Orders
-from cluster.features.channels.protocol.requests import Request
-from cluster.features.channels.signer.backups import notes_record, restored_notes
+from cluster.features.channels.protocol.clients.host_requests import AskHost, NameHost
+from cluster.features.channels.protocol.clients.requests import Request
+from cluster.features.channels.protocol.members.hosts import HostChange
+from cluster.features.channels.protocol.members.orders import Orders
+from cluster.features.channels.signer.recovery.backups import notes_record, restored_notes
 from cluster.protocol.members.copies import history_of, open_backup
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import encode as encode_roster

@@ -5,7 +5,7 @@ from hashlib import sha256
 from msgspec.structs import replace
 from worlds.channel_chain import _OUR_SEED, _THEIR_SEED, NUMBER, PEER_SCRIPT, SATS, Watchers, point_of
 
-from cluster.protocol.records.channels import ChannelHtlcsRecord
+from cluster.protocol.records.channel.channels import ChannelHtlcsRecord
 from cluster.protocol.records.past import marks_of
 from cluster.protocol.records.table import note
 from curve import Point, SecretScalar, Tweak, schnorr_sign, tweaked_secret

@@ -12,11 +12,11 @@ from worlds.evil import admit
 from worlds.nested import fresh
 from worlds.policed import FRIENDS, PolicedWorld
 
-from cluster.features.channels.protocol import orders, signing_orders
-from cluster.features.channels.protocol.orders import Orders, Refused
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Request
+from cluster.features.channels.protocol.members import orders, signing_orders
+from cluster.features.channels.protocol.members.orders import Orders, Refused
+from cluster.features.channels.protocol.members.signing_orders import Place
 from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import CloseChannel, Request
-from cluster.features.channels.protocol.signing_orders import Place
 from cluster.features.channels.signer.part import channels_of
 from cluster.process.committing import anchor_updater
 from cluster.protocol.messages.channels import ChannelPayload

@@ -6,7 +6,7 @@ import pytest
 from worlds.channel_log import HEAD
 from worlds.channel_members import World
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.members import orders
 from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
 from frost.locks import opening
 from lightning.book import Lock, Purpose

@@ -19,13 +19,12 @@ from worlds.world import TestIdentity
 
 from assent._client.channels.fetching import StatusReader
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host import log_leader, money, ports
+from cluster.features.channels.host import money, ports
+from cluster.features.channels.host.log import log_leader
 from cluster.features.channels.host.records import Proposed, Stored
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.host_requests import HostAnswer
-from cluster.features.channels.protocol.orders import NOT_READY, Orders, Refused
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.host_requests import HostAnswer
+from cluster.features.channels.protocol.clients.payments import (
     MAX_BATCH,
     AddInvoices,
     NewInvoice,
@@ -33,9 +32,7 @@ from cluster.features.channels.protocol.payments import (
     PayInvoices,
     PaymentRequest,
 )
-from cluster.features.channels.protocol.pieces import Pieces
-from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import (
+from cluster.features.channels.protocol.clients.requests import (
     BookPiece,
     CloseChannel,
     FundChannel,
@@ -45,15 +42,19 @@ from cluster.features.channels.protocol.requests import (
     Request,
     Status,
 )
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.members.orders import NOT_READY, Orders, Refused
+from cluster.features.channels.protocol.members.pieces import Pieces
+from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message, seal_message
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.kinds import Request as Spending
-from cluster.protocol.records.channels import ChannelHostRecord
+from cluster.protocol.records.channel.channels import ChannelHostRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.channel_results import ChannelPhase
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.wallets.origin import as_in
 from cluster.signer.judge.chain_report import ChainReport, WalletOnChain

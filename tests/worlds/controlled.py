@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from assent._device.members.node_changes import Cluster
-from cluster.admin import member_requests as requests
-from cluster.admin.member_files import origins_in, roster_store_of
+from cluster.admin.control import member_requests as requests
+from cluster.admin.control.proofs import proof_of
+from cluster.admin.control.requests import GetChallenge
+from cluster.admin.members.member_files import origins_in, roster_store_of
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.proofs import proof_of
-from cluster.admin.requests import GetChallenge
 from cluster.errors import ClusterError
 from cluster.protocol.messages.codec import encode
 

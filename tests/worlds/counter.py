@@ -17,7 +17,7 @@ from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service.phone_requests import (
     PhoneRequest,
     Result,
     read_result,

@@ -6,10 +6,10 @@ import time
 
 from msgspec.structs import replace
 
-from cluster.protocol.records.payment_terms import Origin, PaymentKind, Status
-from cluster.protocol.requests import wallet_payloads as new
-from cluster.protocol.requests.payment_results import PaymentInfo
-from cluster.protocol.requests.phone_requests import read_phone_request, write_result
+from cluster.protocol.records.client.payment_terms import Origin, PaymentKind, Status
+from cluster.protocol.requests.service import wallet_payloads as new
+from cluster.protocol.requests.service.payment_results import PaymentInfo
+from cluster.protocol.requests.service.phone_requests import read_phone_request, write_result
 
 PAYMENT = PaymentInfo(
     id="ab" * 16, key=None, kind=PaymentKind.PAY, status=Status.AWAITING_APPROVAL, reason=None, explanation="",

@@ -18,9 +18,9 @@ from cluster.protocol.members.statements import (
     proposal_of,
     statement_id,
 )
+from cluster.protocol.messages.changes.members import Link, Members, NodeSignature, Statement
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.members import Link, Members, NodeSignature, Statement
 
 
 class Forger:

@@ -10,7 +10,7 @@ from worlds.many_peers import Many
 from worlds.nested import fresh, number, scalar
 from worlds.two_channels import ManyChannels
 
-from cluster.features.channels.protocol.route_terms import own_alias
+from cluster.features.channels.protocol.clients.route_terms import own_alias
 from cluster.signer.judge.profiles import Texts, texts_of
 from lightning.onion.failures import open_failure
 from lightning.onion.packet import wrap

@@ -8,7 +8,7 @@ from e2e.tour import REPOSITORY
 from worlds.channel_cluster import WALLET, channel_cluster
 from worlds.lnd import Lnd
 
-from cluster.features.channels.protocol.route_terms import own_alias
+from cluster.features.channels.protocol.clients.route_terms import own_alias
 
 CHANNEL_SATS, BASE_MSAT, PPM, DELTA = 4_000_000, 1_000, 1_000, 288
 

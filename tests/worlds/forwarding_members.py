@@ -8,7 +8,7 @@ from worlds.forwarding_log import Forwards
 from worlds.paying_members import Payers, policy
 from worlds.spends import STRANGER
 
-from cluster.features.channels.protocol.forwards import AskForward
+from cluster.features.channels.protocol.members.forwards import AskForward
 from cluster.protocol.messages.kinds import Request
 from cluster.protocol.requests.subject import describe
 from cluster.signer.judge.chain_report import WalletOnChain

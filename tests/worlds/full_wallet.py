@@ -4,7 +4,7 @@ from msgspec.structs import replace
 from worlds.channel_log import World
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.orders import CatchUp
+from cluster.features.channels.protocol.members.orders import CatchUp
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.state import (
     MAX_ACCEPTED,

@@ -4,8 +4,8 @@ from msgspec.structs import replace
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.features.channels.protocol.reports import Report
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.steps import End, FactKind

@@ -15,10 +15,10 @@ from cluster.protocol.machine.step import Step
 from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.members.share_chain import ShareChain
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import ComplaintRecord, RosterRecord
 from cluster.protocol.records.log import Anchored, Record
 from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.origin import origin_of
 from cluster.protocol.wallets.wallet import Wallet

@@ -8,10 +8,10 @@ from worlds.seeded import datadir_in, recovered
 from worlds.spends import STRANGER, payment
 from worlds.suppliers import DAY_MS, Proposing
 
-from cluster.admin.node_facts import heads_facts
+from cluster.admin.status.node_facts import heads_facts
 from cluster.protocol.members.copies import open_backup
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.holds import HoldBody
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.holds import HoldBody
 from cluster.protocol.wallets.backup_channels import rules_in
 from cluster.protocol.wallets.backup_paper import qr_parts
 from cluster.signer.judge.grants import GrantBody, id_of_grant, sign_grant

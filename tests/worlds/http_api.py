@@ -26,7 +26,7 @@ from assent.http.server import serving_http
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.tokens import Scope
 
 
 @dataclass

@@ -8,13 +8,13 @@ from worlds.whole_export import entries_of
 from assent._client.books.cells import escape
 from assent._client.books.export import Period, csv_lines
 from assent._client.syncing.state import open_wallet
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.known_wallet import known_wallet
 from assent.events import ignore
 from assent.phone.books import BooksParts
 from assent.ui.history import PAGE, History
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.books_payloads import BooksPart, GetBooks
+from cluster.protocol.requests.service.books_payloads import BooksPart, GetBooks
 
 
 class KeptBooks:

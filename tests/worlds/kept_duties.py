@@ -3,7 +3,7 @@
 from copy import copy
 from unittest.mock import patch
 
-from cluster.features.channels.signer import quiet_channels
+from cluster.features.channels.signer.chain import quiet_channels
 
 
 def _results(outlook, channels):

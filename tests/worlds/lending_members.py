@@ -6,14 +6,14 @@ from worlds.controlled import call
 from worlds.nested import fresh
 from worlds.paying_members import Payers, node_key, policy
 
-from cluster.admin.requests import GetStatus
-from cluster.features.channels.protocol.loop_returns import ShowReturn
+from cluster.admin.control.requests import GetStatus
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn
 from cluster.signer.judge.chain_report import WalletOnChain
 from lightning.bolt3.tx import Input, Output, Tx
 from policy.judging.facts import CoinFacts
 from policy.profile.wording import utc_date
 from taproot import OutPoint, WalletPath
-from taproot.reverse_swaps import reverse_lockup
+from taproot.lightning.reverse_swaps import reverse_lockup
 from taproot.spend import LoopTerms
 
 OPEN, COST = 90_000, 705

@@ -10,7 +10,7 @@ from worlds.nodes import NodeWorld
 from cluster.protocol.members.attempt import Attempt
 from cluster.protocol.members.dealing_statements import Certified, Contributed, Dealing
 from cluster.protocol.members.share_chain import wrapped
-from cluster.protocol.messages.members import Link, Statement
+from cluster.protocol.messages.changes.members import Link, Statement
 from curve import SecretScalar, tagged_hash
 from frost.reshare import make_link, read_contribution
 from frost.reshare.contribution import TAG

@@ -14,15 +14,15 @@ from worlds.spends import STRANGER
 from worlds.started import StartedWorld
 
 from assent._client.signing.verdicts import Verdicts
-from cluster.admin.draft_facts import needs_of
-from cluster.admin.request_details import approvals_at_approver
-from cluster.admin.request_shown import request_shown
+from cluster.admin.signing.draft_facts import needs_of
+from cluster.admin.signing.request_details import approvals_at_approver
+from cluster.admin.signing.request_shown import request_shown
 from cluster.features.phone.device.vault import AskingJudge
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.draft_checks import read_draft
+from cluster.protocol.requests.service.draft_checks import read_draft
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from urllib.parse import parse_qs, urlsplit
 
-from taproot import bolt11
+from taproot.lightning import bolt11
 
 WELL_KNOWN = "/.well-known/lnurlp/shop"
 

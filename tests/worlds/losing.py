@@ -5,7 +5,7 @@ from __future__ import annotations
 from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.jobs import JobTrace
+from cluster.coordinator.signing.jobs import JobTrace
 from cluster.devices.client_views import SigningView
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.journal import ComplaintRecord

@@ -7,7 +7,7 @@ from worlds.channel_members import Nodes, made
 from worlds.channels import SATS, Chain, book_file
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.orders import AskVerdict, Refused
+from cluster.features.channels.protocol.members.orders import AskVerdict, Refused
 from cluster.signer.judge.profiles import Texts
 from lightning.book import MIN_BITS, BookHeader, dealer_message
 from lightning.log.certificates import check_verdicts

@@ -8,7 +8,7 @@ from worlds.channel_members import HOST
 
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host import ports
-from cluster.features.channels.signer import policy
+from cluster.features.channels.signer.setup import policy
 from lightning.sightings import Trace, advance
 from lightning.wire.messages import Ping, Pong, decode_message, encode_message
 

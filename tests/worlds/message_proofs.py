@@ -12,7 +12,7 @@ from cluster.protocol.requests.proof_requests import read_witnesses, write_claim
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer
 from taproot import Claim, WalletPath
-from taproot.message_proofs import encode_signature
+from taproot.messages.message_proofs import encode_signature
 
 TEXT = "Prüfung 2026, challenge 5f1c"
 PATHS = (WalletPath(0, 0), WalletPath(1, 3))

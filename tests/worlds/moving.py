@@ -16,7 +16,7 @@ from worlds.paper_money import PaperNode
 from worlds.started import NODES, StartedWorld
 
 from assent.cli.commands import run
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.status.node_facts import backup_file_of
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
 from cluster.features.pairing.protocol.plan import client_name
@@ -83,7 +83,7 @@ class MovingWorld(StartedWorld, NodeWorld):
         patch.setattr("assent._client.syncing.state.connect_backends", lambda *what: self.bitcoin)
         patch.setattr("assent._client.session.connect", self._connect)
         patch.setattr(
-            "assent.cli.keygen.match_words", lambda purpose, exact: (purpose,) * 12
+            "assent.cli.wallet.keygen.match_words", lambda purpose, exact: (purpose,) * 12
         )  # a second each
 
     def _part(self, seat: str, role: str, name: str) -> PublicPart:

@@ -13,7 +13,7 @@ from worlds.world import World
 from assent._device.node_log.entries import Entry, RequestEntry
 from assent._device.node_log.listing import read_log
 from assent._device.node_log.selection import Selection
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.status.node_facts import backup_file_of
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.storage.store import Store

@@ -11,9 +11,9 @@ from assent._device.policies.ready import built_in_policy_texts
 from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.messages.board import NEVER, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, Statement, StatementKind
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote
 from cluster.protocol.messages.codec import MessageSigner, decode, encode
-from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.roster.device_notes import sign_note
 from cluster.signer.judge.noted_policy import noted_policy

@@ -12,10 +12,11 @@ from curve import SecretScalar, schnorr_sign
 from lightning.invoice_requests import write_request
 from lightning.invoices import PayPath
 from lightning.node_key import NodeKey
-from taproot import Network, bolt11, offers
-from taproot import offer_invoices as lni
-from taproot.blinded_paths import BlindedPath
-from taproot.tlv import Reader, bigsize, write_records
+from taproot import Network
+from taproot.lightning import bolt11, offers
+from taproot.lightning import offer_invoices as lni
+from taproot.lightning.blinded_paths import BlindedPath
+from taproot.lightning.tlv import Reader, bigsize, write_records
 
 _SERIAL = count()
 

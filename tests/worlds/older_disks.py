@@ -11,9 +11,9 @@ from worlds.world import World
 
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import HeadAsk, HeadRelay, HeadReply, Kind, SignedMessage
-from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Anchored, Head, Record
+from cluster.protocol.records.signer.heads import QuarantineRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 

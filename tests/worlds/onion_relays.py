@@ -11,7 +11,7 @@ from lightning.onion.blinding import NEXT_NODE, Unblinded
 from lightning.onion.packet import peel
 from lightning.wire.codec import Reader
 from lightning.wire.messages import OnionMessage
-from taproot.blinded_paths import read_path
+from taproot.lightning.blinded_paths import read_path
 
 
 def relayed(key, message):

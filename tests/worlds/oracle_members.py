@@ -17,9 +17,9 @@ from bench.blocks import Transaction
 from chain.headers import Headers
 from cluster.features.channels.process.fellow_chain import FellowChain
 from cluster.features.channels.process.fellow_prover import FellowProver
-from cluster.features.channels.protocol.chain import ChainOffer
+from cluster.features.channels.protocol.members.chain import ChainOffer
 from cluster.features.channels.signer.part import channels_of
-from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.channels.signer.setup.policy import first_channel_texts
 from cluster.features.oracles.coordinator import router_of
 from cluster.features.oracles.process.prover import Prover
 from cluster.features.oracles.signer.part import oracles_of

@@ -10,9 +10,9 @@ from unittest.mock import patch
 from worlds.world import World
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.job import Job
-from cluster.coordinator.jobs import JobTrace
-from cluster.coordinator.keygens import Keygen
+from cluster.coordinator.signing.job import Job
+from cluster.coordinator.signing.jobs import JobTrace
+from cluster.coordinator.wallets.keygens import Keygen
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.protocol.machine.step import Step
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS

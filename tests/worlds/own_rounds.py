@@ -11,7 +11,7 @@ from assent._client.payments.driving.own_rounds import OwnRounds
 from assent._client.session import ClientSession
 from assent._client.signing import signing
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payments import Role
+from cluster.protocol.records.client.payments import Role
 
 SEND = AttendedRequests.send
 

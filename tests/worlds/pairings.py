@@ -18,7 +18,7 @@ from cluster.features.pairing.protocol.planning import RequestedWallet, make_pla
 from cluster.features.pairing.protocol.set_ups import READY_NAMES
 from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_text
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.roster.public_part import write_public_part
 

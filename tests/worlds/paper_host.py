@@ -9,9 +9,8 @@ from worlds.homely import PASS
 
 from assent._client.session import ClientSession
 from cluster.errors import PeerError
-from cluster.features.channels.protocol.host_requests import HostAsks
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import (
+from cluster.features.channels.protocol.clients.host_requests import HostAsks
+from cluster.features.channels.protocol.clients.requests import (
     BookPiece,
     CancelChannel,
     CloseChannel,
@@ -22,7 +21,8 @@ from cluster.features.channels.protocol.requests import (
     Request,
     Status,
 )
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from cluster.protocol.wallets.channel_wallet import ChannelSpec
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Tx
@@ -59,15 +59,15 @@ class PaperHost:
         patch.setattr("assent._client.channels.host_search.channel_spec", lambda charter: spec)
         for module in (
             "_client.channels.listing",
-            "_client.channels.opening",
-            "_client.channels.books",
+            "_client.channels.opening.opening",
+            "_client.channels.opening.books",
             "_client.channels.capacity",
             "_client.channels.host_reliance",
             "cli.channel.books",
         ):
             patch.setattr(f"assent.{module}.group_of", lambda wallet: self.log.group)
-        patch.setattr("assent._client.channels.opening.NEGOTIATION_S", 0)
-        patch.setattr("assent._client.channels.closing.FIRST_ANSWER_S", 0)
+        patch.setattr("assent._client.channels.opening.opening.NEGOTIATION_S", 0)
+        patch.setattr("assent._client.channels.closing.closing.FIRST_ANSWER_S", 0)
 
     def __call__(self, *words, fails=0):
         """Run `assent channel WORDS`, and return its JSON."""

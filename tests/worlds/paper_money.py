@@ -23,7 +23,7 @@ from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.client.own import LabelRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.charter import LeafPlan

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from worlds.paper_service import ServedPocket
 
 from assent._client.datadir.records import wallets_of_client
-from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payment_state.events.event_log import EventLog, WalletEvent
 from assent._client.payments.authority import Authority
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order, output_of
@@ -22,8 +22,8 @@ from assent._client.tokens.tokens import TokenOrder, create_token
 from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.process.party import opened
-from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.records.tokens import Scope, TokenRecord
+from cluster.protocol.records.client.payments import Origin, PaymentKind
+from cluster.protocol.records.client.tokens import Scope, TokenRecord
 from cluster.signer.node.owner_commands import Answer
 
 

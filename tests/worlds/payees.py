@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.admin.request_details import payments_at_approver, payments_at_node
+from cluster.admin.signing.request_details import payments_at_approver, payments_at_node
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.node.owner_commands import Answer
 from curve import tagged_hash

@@ -4,10 +4,10 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.evil import admit
 
-from cluster.features.channels.protocol.payments import MAX_BATCH, AskQuote, PayInvoices
+from cluster.features.channels.protocol.clients.payments import MAX_BATCH, AskQuote, PayInvoices
 from cluster.protocol.board.board import Board
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import MessageSigner, header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import Head

@@ -7,7 +7,7 @@ from worlds import channel_members
 from worlds.channel_members import HOST, TIP
 from worlds.nested import fresh, scalar
 
-from cluster.features.channels.protocol import payment_orders
+from cluster.features.channels.protocol.members import payment_orders
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind, Propose, Request, SignedMessage

@@ -32,7 +32,7 @@ class PhoneApp(SeatedPhone):
     def make(cls, root, patch, capsys, *, policy=POLICY, seat="node1", coins=(100_000,) * 3) -> PhoneApp:
         patch.chdir(root)
         patch.setattr(
-            "cluster.features.phone.device.paying.PATIENCE_MS", 0
+            "cluster.features.phone.device.wallet.paying.PATIENCE_MS", 0
         )  # the world stands still during an act
         seated = []
         home = Home.make(

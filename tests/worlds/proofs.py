@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from worlds.world import World
 
-from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+from cluster.admin.status.evidence import EvidenceHandler, WalletWithBackup
 from cluster.protocol.evidence.file import read_evidence
 from cluster.protocol.evidence.proof import NotProven, prove
 from cluster.protocol.messages.codec import encode

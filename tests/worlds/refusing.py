@@ -8,9 +8,9 @@ from worlds.company import DAY_MS
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
-from cluster.admin.answered import Answered
-from cluster.admin.precedent_lines import precedents_at_approver
-from cluster.admin.request_shown import request_shown
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.precedent_lines import precedents_at_approver
+from cluster.admin.signing.request_shown import request_shown
 from cluster.devices.client_views import SigningView
 from cluster.protocol.messages.kinds import Decision
 from cluster.signer.node.owner_commands import ClockConfirmed

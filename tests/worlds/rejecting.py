@@ -7,9 +7,9 @@ from worlds.spends import STRANGER, sweep
 from worlds.values import replace
 
 from cluster.protocol.board.rejections import payee_hash
-from cluster.protocol.messages.board import NEVER, NoBody, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, NoBody, Statement, StatementKind
+from cluster.protocol.messages.changes.rejections import Rejected
 from cluster.protocol.messages.codec import MessageSigner, encode
-from cluster.protocol.messages.rejections import Rejected
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import ClockConfirmed
 

@@ -19,19 +19,19 @@ from typing import NamedTuple
 import pytest
 from worlds.channel_log import tag_of
 
-from policy.judging import payments
-from taproot import invoices, offer_invoices
+from policy.judging.lightning import payments
+from taproot.lightning import invoices, offer_invoices
 
 ROOT = Path(__file__).parents[2]
 _MEMBERS_CODE = (
     "lightning/*.py",
     "lightning/log/*.py",
     "cluster/features/channels/signer/*.py",
-    "policy/judging/channels.py",
-    "policy/judging/exit_coins.py",
-    "policy/judging/forwards.py",
-    "cluster/features/channels/protocol/forwards.py",
-    "taproot/offer_invoices.py",
+    "policy/judging/lightning/channels.py",
+    "policy/judging/lightning/exit_coins.py",
+    "policy/judging/lightning/forwards.py",
+    "cluster/features/channels/protocol/members/forwards.py",
+    "taproot/lightning/offer_invoices.py",
 )
 _REFUSES = re.compile(r"raise (Refusal|NotProven)\(|yield (Violation|Reason|_refusal)\(")
 ANY_TAG = "tag"

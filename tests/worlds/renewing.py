@@ -21,7 +21,7 @@ from cluster.features.pairing.protocol.admission.messages import Seat as Offered
 from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits, Member, NodeEdits
 

@@ -11,7 +11,7 @@ from worlds.policed import PolicedWorld
 from worlds.spends import RESCUE, STRANGER, sweep
 
 from cluster.coordinator.rescue import RescueCoordinator
-from cluster.devices.person import Person
+from cluster.devices.approver.person import Person
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.machine.step import Outgoing, Step

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from worlds.world import World
 
-from cluster.devices.approver_records import ApproverRecords
+from cluster.devices.approver.approver_records import ApproverRecords
+from cluster.devices.approver.person import Person
 from cluster.devices.asked import ClientRequest, requests_spending
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
-from cluster.devices.person import Person
 
 
 def check_devices(world: World) -> None:

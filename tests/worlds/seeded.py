@@ -14,7 +14,7 @@ from assent._device.recover.common import RecoveryOptions
 from assent._device.recover.coordinator import recover_coordinator
 from assent._device.recover.from_backups import recover_from_backups
 from assent._device.recover.from_store import recover_from_store
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.status.node_facts import backup_file_of
 from cluster.features.pairing.protocol.party import part_of
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened

@@ -7,9 +7,9 @@ from worlds.nested import fresh
 from worlds.two_channels import ManyChannels
 from worlds.unstored import ROUTE, sign
 
-from assent._client.channels.health import health_of, receiver_health
-from cluster.features.channels.protocol.receivable import Sale
-from cluster.features.channels.signer.claiming import FRESH_MS
+from assent._client.channels.status.health import health_of, receiver_health
+from cluster.features.channels.protocol.clients.receivable import Sale
+from cluster.features.channels.signer.chain.claiming import FRESH_MS
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.invoices import read_payable
 from taproot import WalletPath

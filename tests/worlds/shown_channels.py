@@ -9,13 +9,19 @@ from worlds import channel_log
 from worlds.channels import NODE_KEY
 from worlds.homely import Home
 
+from cluster.features.channels.protocol.clients.payments import (
+    AskQuote,
+    InvoiceNews,
+    News,
+    PaymentRequest,
+    Quote,
+)
+from cluster.features.channels.protocol.clients.receivable import Shortfall
+from cluster.features.channels.protocol.clients.requests import HostedChannel, Status
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import AskQuote, InvoiceNews, News, PaymentRequest, Quote
-from cluster.features.channels.protocol.receivable import Shortfall
-from cluster.features.channels.protocol.requests import HostedChannel, Status
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from cluster.protocol.wallets.channel_wallet import Fitness, spec_for_channels
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.invoices import InvoiceTerms, write_invoice

@@ -22,11 +22,11 @@ from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import RULES, Sort
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.records.board import STATEMENT
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer, Freeze, NothingToAnswer, QuarantineEnded, Thaw
 from taproot import Network, address_to_script
 

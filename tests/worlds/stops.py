@@ -5,7 +5,7 @@ from worlds.members import MemberWorld
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import Kind
 
 DAY_MS = 86_400_000

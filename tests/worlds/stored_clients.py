@@ -18,8 +18,8 @@ from cluster.io.state_store.checking import take_inventory
 from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.process import state_mirror
-from cluster.process.config_edit import store_state_store
 from cluster.process.party import opened
+from cluster.process.settings.config_edit import store_state_store
 
 
 @dataclass

@@ -8,9 +8,9 @@ from pathlib import Path
 from worlds.members import MemberWorld
 from worlds.spends import payment
 
-from cluster.admin.node_facts import heads_facts
-from cluster.admin.payee_views import payee_at_approver
-from cluster.admin.pending import PayeeProposed
+from cluster.admin.control.pending import PayeeProposed
+from cluster.admin.policy.payee_views import payee_at_approver
+from cluster.admin.status.node_facts import heads_facts
 from cluster.io.settings.named_amounts import typed_parts
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_drafts import Draft
@@ -18,14 +18,14 @@ from cluster.protocol.board.payee_names import added_names
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import NEVER, NoBody, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, NoBody, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.changes.payees import ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.payees import ProposedAmounts, ProposedPayee
 from cluster.protocol.records.log import NO_WALLET, Head
-from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.amount_changes import WalletShape, is_lowering
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.records.signer.payees import LIFE_MS
+from cluster.protocol.requests.changes.amount_changes import WalletShape, is_lowering
+from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address
 

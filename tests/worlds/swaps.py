@@ -10,11 +10,11 @@ from coincurve import PrivateKey
 
 from taproot import Coin, OutPoint, Payment, Swap, WalletPath, build_psbt
 from taproot.framing import read_frame, write_frame
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
+from taproot.lightning.swap_fields import HEIGHT, INDEX, INTERNAL_KEY, INVOICE, TAP_TREE, with_proofs
+from taproot.lightning.swap_fields import PROVIDER as PROVIDER_FIELD
+from taproot.lightning.swaps import index_for, lockup_of
 from taproot.sighash import btclib_sighashes
-from taproot.swap_fields import HEIGHT, INDEX, INTERNAL_KEY, INVOICE, TAP_TREE, with_proofs
-from taproot.swap_fields import PROVIDER as PROVIDER_FIELD
-from taproot.swaps import index_for, lockup_of
 
 SHOP, PROVIDER = PrivateKey(b"s" * 32), PrivateKey(b"p" * 32)
 

@@ -2,8 +2,8 @@
 
 from worlds.spends import payment
 
+from cluster.protocol.messages.changes.tags import Tags
 from cluster.protocol.messages.kinds import NO_ID, Request
-from cluster.protocol.messages.tags import Tags
 from cluster.protocol.requests.subject import read_once
 
 TAG, OTHER_TAG, TOKEN = b"t" * 16, b"o" * 16, b"k" * 16

@@ -9,7 +9,6 @@ from worlds.audits import Edit
 
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.records.drills import DrillSigned
 from cluster.protocol.records.journal import (
     ClosedRecord,
     FinalRecord,
@@ -19,6 +18,7 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.signer.drills import DrillSigned
 from cluster.protocol.records.table import note, read
 
 

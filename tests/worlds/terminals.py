@@ -1,6 +1,6 @@
 """Asks a table of unlocked terminals as a node's control socket does."""
 
-from cluster.admin.verbs import VerbTable
+from cluster.admin.control.verbs import VerbTable
 
 
 def ask_sessions(sessions, request, now, entropy):

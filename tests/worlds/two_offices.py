@@ -24,7 +24,7 @@ from chain.source import ChainTx
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 PAID = address_to_script(MINER, Network.REGTEST)

@@ -13,10 +13,10 @@ import wallycore
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.messages.codec import IDEMPOTENT, Message, open_message
 from cluster.protocol.messages.kinds import Kind, Nonces, PartialSignatures
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.held import SessionRecord
 from cluster.protocol.records.journal import FinalRecord, RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.proof_requests import is_proof
 from cluster.protocol.requests.subject import Subject

@@ -20,11 +20,11 @@ from worlds.watch import Watch, WatchedJudge
 from worlds.wire import Envelope, Hook, honest
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.devices.approver_records import ApproverRecords
+from cluster.devices.approver.approver_records import ApproverRecords
+from cluster.devices.approver.person import Person
 from cluster.devices.client import REQUEST_LIFE_MS, Client
 from cluster.devices.client_views import KeygenView, SigningView
 from cluster.devices.client_wallets import ClientWallets
-from cluster.devices.person import Person
 from cluster.io.settings.files import profile_of_texts
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.main.node_features import NODE_FEATURES
@@ -33,12 +33,12 @@ from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.log import Anchored, Body, Record
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import (

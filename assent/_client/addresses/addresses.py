@@ -17,11 +17,11 @@ from assent._client.datadir.held_programs import HoldReason, check_not_held, hol
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.datadir.wallets import require_complete, running_wallet
 from assent._client.keeping import keep, kept_client
-from assent._client.payment_state.address_keys import count_of_token, index_of_key
+from assent._client.payment_state.database.address_keys import count_of_token, index_of_key
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
 from assent.events import Progress
+from cluster.admin.control.replies import AddressWindow
 from cluster.admin.facts import address_window, findable_index, wallet_moved
-from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -30,9 +30,9 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
 from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.records.client.payments import MAX_KEY_CHARS, AddressKeyRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 from cluster.protocol.records.journal import AddressRecord, UsedRecord
-from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
-from cluster.protocol.records.tokens import TokenRecord
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
 

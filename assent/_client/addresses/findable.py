@@ -7,7 +7,7 @@ blocks count, and what this device's owner has declared with `assent address --u
 
 from __future__ import annotations
 
-from cluster.admin.status_replies import NodeWallet, WalletShown
+from cluster.admin.control.status_replies import NodeWallet, WalletShown
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb

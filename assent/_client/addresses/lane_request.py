@@ -10,7 +10,7 @@ from assent._client.addresses.lanes import LANE_ADVICE, without_lane
 from assent._client.session import ClientSession
 from assent.events import Event, Level
 from cluster.devices.client_wallets import Proposed
-from cluster.devices.service_call import ServiceCall
+from cluster.devices.queries.service_call import ServiceCall
 from cluster.errors import ClusterError, PeerError, StateError, one_line
 from cluster.process.device_connection import now
 from cluster.process.party import Party
@@ -18,13 +18,13 @@ from cluster.protocol.members.lanes import MAX_COUNT, is_first_client
 from cluster.protocol.records.journal import UsedRecord, WalletCreationTime
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LaneRecord
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service.phone_requests import (
     PhoneRequest,
     Result,
     open_result,
     write_phone_request,
 )
-from cluster.protocol.requests.wallet_payloads import Failed, GetLane, LaneGiven
+from cluster.protocol.requests.service.wallet_payloads import Failed, GetLane, LaneGiven
 from cluster.protocol.wallets.lanes import Lane
 
 __all__ = ["LaneMissing", "fetch_lanes"]

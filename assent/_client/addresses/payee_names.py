@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from assent._client.events import Named
 from assent._client.parsing.named_payees import removed_name
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from assent._client.session import ClientSession
 from assent.node import Node
-from cluster.admin.payee_requests import GetPayeeNames
+from cluster.admin.control.payee_requests import GetPayeeNames
 from cluster.devices.client import Client
 from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -114,7 +114,7 @@ def learn_from_cluster(client: ClientSession, charter: Charter, labels: Contacts
     """Fetch the names from a coordinator, and label their payees. Raise PeerError if none can be reached."""
     device = _fetch(client, charter, labels)
     _store(_listed(labels), labels)
-    from cluster.admin.late_replies import why_unnamed  # imported late: most names are known
+    from cluster.admin.policy.late_replies import why_unnamed  # imported late: most names are known
 
     return lambda name: why_unnamed(PayeeBook(device.board), name, charter, device.roster, now().wall_ms)
 

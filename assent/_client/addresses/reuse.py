@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.address_keys import key_of_address
+from assent._client.payment_state.database.address_keys import key_of_address
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import UsageError
 from cluster.protocol.wallets.lanes import Lane

@@ -36,7 +36,7 @@ from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage, Verdict
-from cluster.protocol.messages.offline import (
+from cluster.protocol.messages.spending.offline import (
     Bundle,
     BundleAnswer,
     BundleAsk,

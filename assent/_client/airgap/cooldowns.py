@@ -14,17 +14,17 @@ from msgspec import Struct
 
 from assent._client.airgap.relay import Relay
 from assent.events import Event, Level
+from cluster.admin.control.pending import ChangeShown
 from cluster.admin.end_words import end_date
-from cluster.admin.pending import ChangeShown
 from cluster.errors import ClusterError
 from cluster.features.airgap.protocol.bundles import read_reserved
 from cluster.protocol.board.statements import parse
-from cluster.protocol.messages.board import SignedStatement, StatementKind
+from cluster.protocol.messages.changes.board import SignedStatement, StatementKind
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import (
     Header,
 )
-from cluster.protocol.messages.offline import Bundle, ChangeSeen
+from cluster.protocol.messages.spending.offline import Bundle, ChangeSeen
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.peers.ages import witnessed_age

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import NotKept, keep_all
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.errors import stop_error
 from assent._client.payments.repeats.repeats import was_broadcast
@@ -15,9 +15,9 @@ from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import ignore
 from cluster.errors import ClusterError, Refused
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.protocol.records.payments import StopReason
+from cluster.process.settings.config import read_config
+from cluster.protocol.records.client.payments import StopReason
 
 __all__ = ["RequestedAttempt", "find_wanted", "why_unwanted"]
 

@@ -15,14 +15,14 @@ from assent._client.datadir.wallets import shown_wallet
 from assent._client.members.roster_stores import catch_up
 from assent._client.session import ClientSession
 from assent.node import Node
-from cluster.admin.member_files import roster_store_copy, roster_store_of
-from cluster.admin.pending import ChangeShown
+from cluster.admin.control.pending import ChangeShown
+from cluster.admin.members.member_files import roster_store_copy, roster_store_of
 from cluster.errors import PeerError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.offline import BundleAsk, BundleReply
+from cluster.protocol.messages.spending.offline import BundleAsk, BundleReply
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

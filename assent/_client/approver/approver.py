@@ -17,12 +17,12 @@ from typing import ClassVar, Protocol
 from assent._client.approver.shown_ids import check_prefix, store_shown
 from assent._client.parsing.values import rescue_coordinator_of
 from assent.events import Event, Level, Progress
-from cluster.admin.pending import Approvals, ProofShown
-from cluster.admin.precedent_lines import precedents_at_approver
-from cluster.admin.proof_shown import proof_of
-from cluster.admin.request_details import approvals_at_approver
+from cluster.admin.control.pending import Approvals, ProofShown
+from cluster.admin.signing.precedent_lines import precedents_at_approver
+from cluster.admin.signing.proof_shown import proof_of
+from cluster.admin.signing.request_details import approvals_at_approver
+from cluster.devices.approver.person_requests import RequestView, without_renewed
 from cluster.devices.client_views import ENDED
-from cluster.devices.person_requests import RequestView, without_renewed
 from cluster.errors import PeerError, Refused, UsageError, Waiting
 from cluster.features.pairing.process.carrier import carry
 from cluster.io.storage.datadir import DataDir

@@ -7,11 +7,11 @@ from contextlib import suppress
 
 from assent._client.approver.approver import LOOK_S
 from assent._client.settings.chosen_client import RelayError, relay_failure, request_for
-from cluster.devices.service_call import ServiceCall
+from cluster.devices.queries.service_call import ServiceCall
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.wallet_relay import likeliest_failure
-from cluster.protocol.requests.phone_requests import Result, Wish, addressee_of, open_result
+from cluster.protocol.requests.service.phone_requests import Result, Wish, addressee_of, open_result
 
 __all__ = ["await_answer", "call_service", "start_call"]
 

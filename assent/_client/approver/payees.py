@@ -10,18 +10,18 @@ from collections.abc import Sequence
 
 from assent._client.approver.approver import LOOK_S
 from assent._client.approver.shown_ids import check_prefix, store_shown
+from cluster.admin.control.payee_requests import PayeeFound
+from cluster.admin.control.pending import PayeeProposed, RemovalProposed
 from cluster.admin.facts import called
-from cluster.admin.late_replies import check_refusal, require_open
-from cluster.admin.payee_finding import find_payee
-from cluster.admin.payee_requests import PayeeFound
-from cluster.admin.payee_views import payee_at_approver, shown_at_approver, title_of
-from cluster.admin.pending import PayeeProposed, RemovalProposed
+from cluster.admin.policy.late_replies import check_refusal, require_open
+from cluster.admin.policy.payee_finding import find_payee
+from cluster.admin.policy.payee_views import payee_at_approver, shown_at_approver, title_of
 from cluster.errors import PeerError, StateError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.payee_proposals import Action
 
 __all__ = [
     "find_payees",

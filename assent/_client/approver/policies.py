@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 
-from cluster.admin.node_policies import ANSWER_S, NodePolicies, collect_policies
+from cluster.admin.policy.node_policies import ANSWER_S, NodePolicies, collect_policies
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.wallets.wallet import Wallet
 

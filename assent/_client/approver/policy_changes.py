@@ -14,9 +14,9 @@ from msgspec import Struct
 from assent._client.approver.approver import LOOK_S, ListIncomplete, find_shown, require_list
 from assent._client.approver.shown_ids import store_shown
 from assent.events import Progress
-from cluster.admin.approver_changes import change_at_approver
-from cluster.admin.pending import ChangeShown
-from cluster.devices.person_changes import ChangeView
+from cluster.admin.control.pending import ChangeShown
+from cluster.admin.policy.approver_changes import change_at_approver
+from cluster.devices.approver.person_changes import ChangeView
 from cluster.errors import Refused, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.messages.states import ChangeState

@@ -10,7 +10,7 @@ from assent._client.approver.calling import call_service
 from cluster.admin.facts import called
 from cluster.errors import PeerError
 from cluster.process.device_connection import PersonConnection, now
-from cluster.protocol.requests.phone_requests import Result, Wish, expect
+from cluster.protocol.requests.service.phone_requests import Result, Wish, expect
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ApproverReader", "fetch_wallets"]

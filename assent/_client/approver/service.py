@@ -9,9 +9,9 @@ from assent._client.payments.wording import short_id_advice
 from cluster.admin.facts import called
 from cluster.errors import PeerError, UsageError
 from cluster.process.device_connection import PersonConnection
-from cluster.protocol.requests.bounds import MAX_LISTED
-from cluster.protocol.requests.phone_requests import expect
-from cluster.protocol.requests.wallet_payloads import GetPayments, PaymentList
+from cluster.protocol.requests.service.bounds import MAX_LISTED
+from cluster.protocol.requests.service.phone_requests import expect
+from cluster.protocol.requests.service.wallet_payloads import GetPayments, PaymentList
 from policy.profile.wording import shown
 
 __all__ = ["read_payments"]

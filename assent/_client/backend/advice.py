@@ -8,7 +8,7 @@ from chain.source import ChainFault
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 
 __all__ = ["explain_fault", "private_chain_dir", "uses_private_chain"]
 

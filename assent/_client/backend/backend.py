@@ -13,7 +13,7 @@ from chain.source import ChainFault, Tip
 from cluster.errors import ChainError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 
 __all__ = ["BackendReport", "check_backend", "check_new_backend"]
 

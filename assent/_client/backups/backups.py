@@ -28,8 +28,8 @@ from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import (
     copied_links,
     history_of,
@@ -322,7 +322,7 @@ def _import_wallet(
 
 def _give_approver(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress) -> bool:
     """Add the wallets and the roster links that an approver lacks. Return `report_epoch`."""
-    from cluster.devices.approver_records import ApproverRecords
+    from cluster.devices.approver.approver_records import ApproverRecords
 
     with opened(datadir, "person") as party:
         party.need_roster()

@@ -13,8 +13,8 @@ from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
+from cluster.protocol.messages.changes.device_notes import DeviceNote, SignedNote
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.device_notes import DeviceNote, SignedNote
 from cluster.protocol.roster.roster import Holders
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES
 from cluster.protocol.wallets.backup_channels import channels_in

@@ -11,8 +11,8 @@ from cluster.errors import StateError, UsageError
 from cluster.io.presence import is_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
+from cluster.process.settings.config import read_config
 
 __all__ = ["write_first_sheet", "write_sheet"]
 

@@ -17,13 +17,13 @@ from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.swaps import SwapRecord
+from cluster.protocol.records.signer.swaps import SwapRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES
 from cluster.protocol.wallets.backup_swaps import swaps_in
 from cluster.protocol.wallets.wallet import Wallet
-from taproot.invoices import NotProven
-from taproot.swaps import read_swap, write_swap
+from taproot.lightning.invoices import NotProven
+from taproot.lightning.swaps import read_swap, write_swap
 
 __all__ = ["SwapsDamaged", "clients_swaps", "give_client", "records_of_swaps", "swaps_of_file"]
 

@@ -14,11 +14,11 @@ from assent._client.books.unexplained import Amount, Differences, differences, n
 from assent._client.payment_state.channel_history import moved_amounts
 from assent._client.payment_state.forwards import all_forwards, pending_forwards
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.channel_accounts import AccountStage, ChannelSumRecord, ForwardRecord
-from cluster.protocol.records.payments import AttemptRecord, PaymentKind, PaymentRecord
+from cluster.protocol.records.client.channel_accounts import AccountStage, ChannelSumRecord, ForwardRecord
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentKind, PaymentRecord
 from policy.profile.wording import msats
 
 __all__ = ["TITLES", "ChannelRows", "Transfer", "forward_row", "pending_forward_rows"]

@@ -9,8 +9,8 @@ from assent._client.books.loop_outs import in_transit_msat
 from assent._client.payment_state.channel_accounts import ClosingTx, closing_txs, read_accounts
 from assent._client.payment_state.ledger import Ledger
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
-from cluster.protocol.requests.wallet_results import ChannelFunds
+from cluster.protocol.records.client.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.requests.service.wallet_results import ChannelFunds
 
 __all__ = ["Position", "Positions", "channel_funds"]
 

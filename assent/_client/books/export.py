@@ -16,7 +16,7 @@ from assent._client.books.journal import Period, journal
 from assent._client.books.rows import Row
 from assent._client.books.signers import index_signers
 from assent._client.payees.knowing import KnownNames
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, StateError, UsageError
 from cluster.io.presence import exists, is_file, is_symlink

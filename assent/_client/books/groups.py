@@ -8,8 +8,8 @@ from heapq import merge
 
 from assent._client.books.journal import Period, opening_row, sort_time_s
 from assent._client.books.rows import Number, Row
-from cluster.protocol.requests.books_payloads import BooksCursor
-from cluster.protocol.requests.wallet_payloads import Payload
+from cluster.protocol.requests.service.books_payloads import BooksCursor
+from cluster.protocol.requests.service.wallet_payloads import Payload
 
 __all__ = ["BooksPage", "RowGroup", "Section", "journal_of"]
 

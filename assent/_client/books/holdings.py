@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from assent._client.books.channels import channel_funds
 from assent._client.payment_state.channel_history import LightningEntry, lightning_history
 from assent._client.payment_state.leaf_openings import LeafOpenings
-from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.nearest_labels import coin_labels, history_labels, payment_records
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting.coins import Use, classify
@@ -20,9 +20,9 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo as HeldCoin
-from cluster.protocol.records.payments import PaymentKind, PaymentRecord
-from cluster.protocol.requests.payment_results import OutputInfo
-from cluster.protocol.requests.wallet_results import (
+from cluster.protocol.records.client.payments import PaymentKind, PaymentRecord
+from cluster.protocol.requests.service.payment_results import OutputInfo
+from cluster.protocol.requests.service.wallet_results import (
     Balance,
     Freshness,
     HistoryEntry,

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import all_loops, unbooked_loops
-from cluster.protocol.records.loop_outs import LoopClaim, LoopOutRecord
+from cluster.protocol.records.client.loop_outs import LoopClaim, LoopOutRecord
 
 __all__ = ["claim_transfers", "in_transit_msat"]
 

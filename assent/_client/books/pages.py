@@ -19,7 +19,7 @@ from assent._client.books.transactions import RowMaker
 from assent._client.books.unexplained import Amount
 from assent._client.payees.knowing import KnownNames
 from assent._client.payment_state.channel_history import Movement, numbered_movements
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.payment_state.forwards import numbered_forwards
 from assent._client.payment_state.ledger import Ledger
 from assent._client.syncing.state import SyncedWallet

@@ -7,11 +7,19 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.messages.types import MAX_NODES
-from cluster.protocol.requests.bounds import MAX_SATS, HexText, LongText, Sats, Seconds, ShortText, SignedSats
-from cluster.protocol.requests.payment_stages import Stage
-from cluster.protocol.requests.wallet_payloads import Payload
+from cluster.protocol.requests.service.bounds import (
+    MAX_SATS,
+    HexText,
+    LongText,
+    Sats,
+    Seconds,
+    ShortText,
+    SignedSats,
+)
+from cluster.protocol.requests.service.payment_stages import Stage
+from cluster.protocol.requests.service.wallet_payloads import Payload
 
 __all__ = ["Number", "Row", "RowKind", "RowStatus"]
 

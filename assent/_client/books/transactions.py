@@ -12,17 +12,17 @@ from assent._client.books.channel_rows import Transfer
 from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signer_names, signers_of
 from assent._client.payees.knowing import KnownNames
-from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.channel_history import Movement
+from assent._client.payment_state.database.address_keys import key_of_address
 from assent._client.payment_state.labels import payment_label
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import SWEEPING, Attempt, Payment, Status
 from assent._client.payments.results.results import payment_info
 from assent._client.payments.wording import node_text
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
-from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
-from cluster.protocol.requests.payment_stages import stage_of
+from cluster.protocol.records.client.payments import Origin, PaymentKind, PaymentOutput, StopReason
+from cluster.protocol.requests.service.payment_stages import stage_of
 from taproot import RECEIVE, OutPoint, WalletPath, script_to_address
 
 __all__ = ["RowMaker", "StoredTx"]

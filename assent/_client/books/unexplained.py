@@ -13,7 +13,7 @@ from typing import NamedTuple
 from assent._client.payment_state.forwards import all_forwards
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import InvoicePaidRecord
+from cluster.protocol.records.client.payments import InvoicePaidRecord
 
 __all__ = ["Amount", "Differences", "differences", "newer_receipts_msat"]
 

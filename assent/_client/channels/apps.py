@@ -12,7 +12,7 @@ from assent._client.tokens.connections import AppLimits
 from assent._client.tokens.tokens import TokenOrder, check_token_order
 from cluster.errors import ConfigError, UsageError
 from cluster.process.party import Party
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.tokens import Scope
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = ["check_app"]

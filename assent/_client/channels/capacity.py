@@ -7,17 +7,17 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 
-from assent._client.channels.accounts import store_accounts
+from assent._client.channels.accounting.accounts import store_accounts
 from assent._client.channels.fetching import StatusReader
 from assent._client.channels.host_link import HostLink
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.stored_capacity import store_capacity
 from assent._client.channels.totals import totals_of
 from assent._client.syncing.state import SyncedWallet
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError
+from cluster.features.channels.protocol.clients.requests import Query, Request, Status
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.requests import Query, Request, Status
 from cluster.process.device_connection import now
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.kinds import NO_ID

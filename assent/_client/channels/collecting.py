@@ -12,20 +12,20 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
 
-from assent._client.channels.book_copies import BookCopies
-from assent._client.channels.closing import Closing, close_channel
-from assent._client.channels.collected import Collected
+from assent._client.channels.closing.closing import Closing, close_channel
+from assent._client.channels.closing.collected import Collected
 from assent._client.channels.dealing.sizes import BookSize
 from assent._client.channels.events import ChannelEmptied
 from assent._client.channels.listing import find_channel
-from assent._client.channels.opening import Opening
+from assent._client.channels.opening.book_copies import BookCopies
+from assent._client.channels.opening.opening import Opening
 from assent._client.channels.payments.intake import check_channel_wallet
 from assent._client.channels.renewal.renewing import Renewal, renew_channel
-from assent._client.channels.showing import list_channels
+from assent._client.channels.status.showing import list_channels
 from assent._client.channels.successors.plans import PlanFile
 from assent._client.payees.knowing import wallets_of
 from assent._client.payment_state.channel_accounts import held_in_channels_sats
-from assent._client.payment_state.model import FINAL_DEPTH, OPEN
+from assent._client.payment_state.rules.model import FINAL_DEPTH, OPEN
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.following import wallet_beside
 from assent._client.payments.commands.own_wallets import OwnWallets
@@ -40,8 +40,8 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import UsageError, Waiting
 from cluster.features.channels.protocol.savings import savings_among
 from cluster.io.presence import exists
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.channel_results import Channel, ChannelPhase, short_id
 from policy.profile.named_wallets import WALLET
 from taproot.build import DUST_SATS
 

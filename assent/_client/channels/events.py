@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent.events import Event, Level
-from cluster.features.channels.protocol.requests import AGAINST_FORCE, FORCE_RISK
-from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
+from cluster.features.channels.protocol.clients.requests import AGAINST_FORCE, FORCE_RISK
+from cluster.protocol.requests.service.channel_results import Channel, ChannelPhase, short_id
 from policy.profile.wording import sats
 
 __all__ = [

@@ -6,10 +6,10 @@ from msgspec.structs import replace
 
 from assent._client.channels.listing import invalid_account, verified
 from cluster.errors import PeerError
+from cluster.features.channels.protocol.clients.requests import Request, Status
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces
-from cluster.features.channels.protocol.requests import Request, Status
-from cluster.features.channels.protocol.transfer import Assembly
+from cluster.features.channels.protocol.members.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.members.transfer import Assembly
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.log.pieces import joined, pieces_of
 from lightning.log.state import State

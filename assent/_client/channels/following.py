@@ -10,8 +10,13 @@ from assent._client.channels.events import ChannelProgressed
 from assent._client.channels.host_link import HostLink
 from assent.events import Progress
 from cluster.errors import PeerError
-from cluster.features.channels.protocol.requests import Status
-from cluster.protocol.requests.channel_results import Channel, ChannelCondition, ChannelPhase, short_id
+from cluster.features.channels.protocol.clients.requests import Status
+from cluster.protocol.requests.service.channel_results import (
+    Channel,
+    ChannelCondition,
+    ChannelPhase,
+    short_id,
+)
 
 __all__ = ["LEAST_STEP_S", "Follower", "is_starting", "poll_pause_s", "step_s"]
 

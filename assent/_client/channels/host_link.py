@@ -16,15 +16,15 @@ from assent._client.datadir.records import wallet_of
 from assent._client.datadir.wallets import require_complete
 from assent._client.session import ClientSession
 from cluster.devices.client_wallets import ClientWallets, Proposed
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused, one_line
-from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
-from cluster.features.channels.protocol.orders import Refused as HostRefusal
-from cluster.features.channels.protocol.requests import BookPiece, PieceTaken, Query, Request, Status
+from cluster.features.channels.protocol.clients.host_requests import HostAnswer, HostAsks
+from cluster.features.channels.protocol.clients.requests import BookPiece, PieceTaken, Query, Request, Status
+from cluster.features.channels.protocol.members.orders import Refused as HostRefusal
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.requests.channel_results import Channel
+from cluster.protocol.requests.service.channel_results import Channel
 from cluster.protocol.roster.roster import CoordinatorEntry, Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.origin import as_in

@@ -10,9 +10,9 @@ from assent._client.channels.host_link import HostLink, host_link
 from assent._client.session import ClientSession
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol.addresses import Standing, standing_by
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.members.addresses import Standing, standing_by
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["HostNeeded", "check_new_wallet", "warn_if_host_needed"]

@@ -7,12 +7,12 @@ import os
 import time
 from contextlib import suppress
 
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import PeerError
+from cluster.features.channels.protocol.clients.host_requests import AskHost, HostAnswer
+from cluster.features.channels.protocol.clients.requests import UNLESS_RESTORED, Request
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer
-from cluster.features.channels.protocol.hosts import Appointment, HostChange, newest_appointment
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Request
+from cluster.features.channels.protocol.members.hosts import Appointment, HostChange, newest_appointment
 from cluster.process.device_connection import ClientConnection, now
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.kinds import NO_ID

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.features.channels.protocol.payments import MAX_BATCH, News, OldInvoice, RestoreInvoices
+from cluster.features.channels.protocol.clients.payments import MAX_BATCH, News, OldInvoice, RestoreInvoices
 from frost.locks import LOCK_SIZE
 from lightning.preimages import InvoiceLock
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.protocol.payments import InvoiceNews
-from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
+from cluster.features.channels.protocol.clients.payments import InvoiceNews
+from cluster.protocol.records.client.payments import InvoicePaidRecord, InvoiceRecord
 from lightning.preimages import hash_of
 
 __all__ = ["LATE_MS", "paid_record", "proves_payment", "received_msat"]

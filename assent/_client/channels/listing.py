@@ -16,11 +16,11 @@ from assent._client.channels.dealing.sizes import payments_in
 from assent._client.channels.offers import Offers, offers_of
 from assent._client.channels.totals import totals_of, warnings_of
 from cluster.errors import Misbehaviour, UsageError, one_line
-from cluster.features.channels.protocol.abilities import ENDING, NO_COINS_TAG, abilities_of
-from cluster.features.channels.protocol.ability import Ability, Limit
+from cluster.features.channels.protocol.clients.abilities import ENDING, NO_COINS_TAG, abilities_of
+from cluster.features.channels.protocol.clients.ability import Ability, Limit
+from cluster.features.channels.protocol.clients.requests import HostedChannel, Status
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.requests import HostedChannel, Status
-from cluster.protocol.requests.channel_results import (
+from cluster.protocol.requests.service.channel_results import (
     Channel,
     ChannelCondition,
     ChannelEnding,

@@ -18,7 +18,7 @@ from cluster.errors import StateError
 from cluster.process.party import Party
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.loop_outs import LoopOffer, LoopOutRecord
+from cluster.protocol.records.client.loop_outs import LoopOffer, LoopOutRecord
 from cluster.protocol.requests.payment_orders import PaymentOrder
 from curve import SecretScalar, schnorr_sign
 from taproot import Invoice

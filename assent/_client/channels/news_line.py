@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from assent._client.channels.host_link import ANSWER_S, run_call
 from assent._client.channels.host_search import HostSearch, known_change, known_host
 from assent._client.session import ClientSession
-from cluster.devices.host_call import HostCall
-from cluster.devices.host_news import HostNews
+from cluster.devices.queries.host_call import HostCall
+from cluster.devices.queries.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.payments import (
     FetchInvoice,
     News,
     PaymentAsks,

@@ -8,15 +8,10 @@ from queue import Empty, SimpleQueue
 
 from assent._client.channels.news_line import NewsLine
 from assent._client.datadir.file_watch import wake_log_watches
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError, PeerError, Refused, one_line
-from cluster.features.channels.protocol.payments import (
-    FETCH_MS,
-    FetchInvoice,
-    News,
-    SignInvoices,
-)
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.clients.payments import FETCH_MS, FetchInvoice, News, SignInvoices
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["OfferDesk", "fetch_reply"]

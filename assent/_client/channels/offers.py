@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.errors import one_line
-from cluster.features.channels.protocol.lost_books import lost_book
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.clients.lost_books import lost_book
+from cluster.features.channels.protocol.clients.requests import Status
 
 __all__ = ["DeclinedOffer", "Offers", "offers_of"]
 

@@ -16,7 +16,7 @@ from cluster.errors import UsageError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.requests.channel_results import Channel, ChannelWallet
+from cluster.protocol.requests.service.channel_results import Channel, ChannelWallet
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = [
@@ -48,9 +48,9 @@ def stored_channel_wallets(datadir: DataDir) -> dict[str, bytes]:
 
 def fetch_channel_wallet(datadir: DataDir, keys: ConnectionKeys, name: str) -> ChannelWallet:
     """Ask the host of the channel wallet `name`. Raise PeerError if it does not answer, and Misbehaviour if it lies."""
-    from assent._client.channels.book_copies import BookCopies
     from assent._client.channels.host_link import HostLink
     from assent._client.channels.listing import invalid_account
+    from assent._client.channels.opening.book_copies import BookCopies
     from assent._client.channels.successors.plans import with_renewals
     from assent._client.datadir.wallets import require_complete
     from assent._client.session import ClientSession

@@ -13,10 +13,10 @@ from assent._client.channels.warnings import below_minimum, too_little_capacity
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused
 from cluster.protocol.members.thefts import deposit_warning
-from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
+from cluster.protocol.requests.service.channel_results import ChannelWarning, ChannelWarningCode
 
 if TYPE_CHECKING:
-    from cluster.features.channels.protocol.receivable import Shortfall
+    from cluster.features.channels.protocol.clients.receivable import Shortfall
 
 __all__ = ["has_recent_warnings", "shortfall_error", "theft_warning", "warnings_for"]
 
@@ -56,7 +56,7 @@ def theft_warning(wallet: SyncedWallet) -> str:
 
 def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning, ...]:
     """Return why paying an invoice of ours for this amount would fail or may, as the host last showed the channels."""
-    from cluster.features.channels.protocol.receivable import Shortfall, shortfall
+    from cluster.features.channels.protocol.clients.receivable import Shortfall, shortfall
 
     if (totals := read_totals(wallet.ledger)) is None:
         return ()
@@ -73,7 +73,7 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
 
 def shortfall_error(lacking: Shortfall) -> Refused:
     """Return the error for a payer or an app, who may learn what to try, but not the balance."""
-    from cluster.features.channels.protocol.receivable import Shortfall
+    from cluster.features.channels.protocol.clients.receivable import Shortfall
 
     if lacking is Shortfall.TOO_LARGE:
         return Refused("this amount cannot be received now; try a smaller one", code="amount-too-large")

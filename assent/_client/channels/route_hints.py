@@ -7,17 +7,17 @@ from contextlib import suppress
 
 from msgspec import convert
 
-from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import find_channel, invalid_account
 from assent._client.channels.news_line import news_line
+from assent._client.channels.opening.book_copies import BookCopies
 from assent._client.session import ClientSession
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
-from cluster.features.channels.protocol.payments import AskHint, Paths, UseHint
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.clients.payments import AskHint, Paths, UseHint
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.io.presence import exists
 from cluster.io.storage.files import read_file, write_private
-from cluster.protocol.requests.channel_results import Channel, HintHop, RouteHint
+from cluster.protocol.requests.service.channel_results import Channel, HintHop, RouteHint
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.invoices import Hint

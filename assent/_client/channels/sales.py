@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.settings.service_config import read_service_config
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol.receivable import Sale
+from cluster.features.channels.protocol.clients.receivable import Sale
 from cluster.io.storage.datadir import DataDir
 
 __all__ = ["configured_sales"]

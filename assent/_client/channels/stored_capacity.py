@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct, msgpack
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.protocol.requests.channel_results import ChannelWarning
+from cluster.protocol.requests.service.channel_results import ChannelWarning
 
 __all__ = ["Capacity", "Totals", "read_capacity", "read_totals", "store_capacity"]
 

@@ -6,10 +6,14 @@ from collections.abc import Iterator, Mapping
 
 from assent._client.channels.stored_capacity import Totals
 from assent._client.channels.warnings import too_few_coins
-from cluster.features.channels.protocol.abilities import abilities_of, receivable_of
-from cluster.features.channels.protocol.ability import Ability, Limit
-from cluster.features.channels.protocol.requests import Status
-from cluster.protocol.requests.channel_results import ChannelCondition, ChannelWarning, ChannelWarningCode
+from cluster.features.channels.protocol.clients.abilities import abilities_of, receivable_of
+from cluster.features.channels.protocol.clients.ability import Ability, Limit
+from cluster.features.channels.protocol.clients.requests import Status
+from cluster.protocol.requests.service.channel_results import (
+    ChannelCondition,
+    ChannelWarning,
+    ChannelWarningCode,
+)
 
 __all__ = ["totals_of", "warnings_of"]
 

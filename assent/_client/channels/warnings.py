@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
+from cluster.protocol.requests.service.channel_results import ChannelWarning, ChannelWarningCode
 from policy.profile.wording import sats
 
 __all__ = ["below_minimum", "exact_amount", "too_few_coins", "too_little_capacity"]

@@ -9,8 +9,8 @@ from cluster.errors import ClusterError
 from cluster.io.presence import paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.wallets.backup_channels import rules_in
 from cluster.protocol.wallets.backup_contents import MAX_FILE_BYTES
 

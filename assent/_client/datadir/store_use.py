@@ -10,7 +10,7 @@ from cluster.errors import Waiting
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = [
     "NotKept",

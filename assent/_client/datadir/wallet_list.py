@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.admin.status_replies import WalletShown
+from cluster.admin.control.status_replies import WalletShown
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["list_wallets"]
 
@@ -35,7 +35,7 @@ def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
                 for name, entry in wallets_of_client(party).wallets.items()
                 if entry.wallet
             ]
-        from cluster.devices.approver_records import ApproverRecords
+        from cluster.devices.approver.approver_records import ApproverRecords
 
         return [
             wallet_facts(wallet, "complete") for wallet in ApproverRecords.of(party.standing).wallets.values()

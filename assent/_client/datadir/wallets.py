@@ -7,14 +7,14 @@ from pathlib import Path
 
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent.node import process_of
-from cluster.admin.status_replies import WalletShown
+from cluster.admin.control.status_replies import WalletShown
 from cluster.errors import ClusterError, ConfigError, Refused, StateError, UsageError
 from cluster.io.presence import exists
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import newest_roster, open_backup, wallet_in
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import Holders, Roster

@@ -14,7 +14,7 @@ from cluster.io.state_store.config import Address
 from cluster.io.state_store.http_connection import HttpConnection
 from cluster.io.state_store.protocol import StoreUnavailable
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["NotConfirmed", "NotDelivered", "Poster"]
 

@@ -45,8 +45,8 @@ from cluster.process.party import Party
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.client.payments import WebhooksRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payments import WebhooksRecord
 
 __all__ = [
     "WebhooksRestored",

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec import msgpack
 
 from assent._client.deliveries.subscriptions import find_subscriptions
-from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payment_state.events.event_log import EventLog, WalletEvent
 from assent._client.settings.service_config import ServiceConfig
 from cluster.errors import StateError
 from cluster.io.walletdb.database import WalletDb

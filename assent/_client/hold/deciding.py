@@ -10,18 +10,17 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from assent._client.hold.review import Doubts, UnrecordedSpend
-from assent._client.payment_state.doubts import called_paid, doubted_ids, owed_outputs, pays_any
+from assent._client.payment_state.database.doubts import called_paid, doubted_ids, owed_outputs, pays_any
+from assent._client.payment_state.database.tagged_spends import can_be_mined, shown_for
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import FINAL_DEPTH, Payment
-from assent._client.payment_state.tagged_spends import can_be_mined, shown_for
+from assent._client.payment_state.rules.model import FINAL_DEPTH, Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.batches import part_of_batch
 from assent._client.payments.repeats.repeats import find_named
 from assent._client.payments.wording import shown_txid
 from cluster.errors import UsageError
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.own import MissedSpend, PaymentReleased
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.own import MissedSpend, PaymentReleased
+from cluster.protocol.records.client.payments import (
     PaymentKind,
     PaymentOutput,
     PaymentRecord,
@@ -29,6 +28,7 @@ from cluster.protocol.records.payments import (
     StopReason,
     StopRecord,
 )
+from cluster.protocol.records.log import Body
 from policy.profile.wording import shown
 
 __all__ = ["Decided", "Decisions"]

@@ -25,8 +25,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.lanes import is_reserve
+from cluster.protocol.records.client.own import ProgramsResumed
 from cluster.protocol.records.journal import AddressRecord
-from cluster.protocol.records.own import ProgramsResumed
 from taproot import RECEIVE
 
 __all__ = ["Resumed", "list_hold", "resume_programs"]

@@ -9,15 +9,21 @@ from dataclasses import dataclass
 from msgspec import Struct
 
 from assent._client.datadir.held_programs import HoldReason, hold_of
-from assent._client.payment_state.doubts import Outputs, doubted_ids, missed_spends, owed_outputs, pays_any
+from assent._client.payment_state.database.doubts import (
+    Outputs,
+    doubted_ids,
+    missed_spends,
+    owed_outputs,
+    pays_any,
+)
+from assent._client.payment_state.database.listed_spends import is_ruled_out, seen_and_note
+from assent._client.payment_state.database.tagged_spends import shown_for
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.listed_spends import is_ruled_out, seen_and_note
-from assent._client.payment_state.model import Payment
-from assent._client.payment_state.tagged_spends import shown_for
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.wording import describe, shown_txid
-from cluster.protocol.records.payment_terms import OnChain
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.payment_results import OutputInfo
+from cluster.protocol.records.client.payment_terms import OnChain
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.payment_results import OutputInfo
 from taproot import script_to_address
 
 __all__ = [

@@ -11,9 +11,9 @@ from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import parse_invoice, parse_link
 from cluster.protocol.inputs.lnurl import is_lnurl
 from taproot import Network
-from taproot.bolt11 import unwrapped
-from taproot.invoices import NotProven, is_offer, read_invoice
-from taproot.offers import Offer, read_offer
+from taproot.lightning.bolt11 import unwrapped
+from taproot.lightning.invoices import NotProven, is_offer, read_invoice
+from taproot.lightning.offers import Offer, read_offer
 from taproot.uri import is_link
 
 __all__ = ["OfferInfo", "decode"]

@@ -18,10 +18,10 @@ from cluster.errors import PeerError, UsageError, one_line
 from cluster.io.state_store.config import is_loopback
 from cluster.protocol.inputs.lnurl import Lnurl, check_kind
 from cluster.protocol.messages.types import MAX_PAYEE_CHARS
-from cluster.protocol.requests.payment_results import PayeeTexts
+from cluster.protocol.requests.service.payment_results import PayeeTexts
 from policy.profile.wording import shown_in_ascii
 from taproot import Invoice, Network
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 
 __all__ = ["fetch_invoice"]
 

@@ -12,7 +12,7 @@ from assent._client.lightning.status import (
     refresh_reports,
     summary,
 )
-from assent._client.payment_state.unrecorded import Fact, note_fact
+from assent._client.payment_state.database.unrecorded import Fact, note_fact
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, UsageError
 from cluster.io.walletdb.provider import LEAST_BLOCKS, ask_provider
@@ -20,8 +20,8 @@ from cluster.io.walletdb.states import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
 from cluster.protocol.inputs.destinations import check_has_amount
 from taproot import Invoice
-from taproot.invoices import NotProven
-from taproot.swaps import check_swappable
+from taproot.lightning.invoices import NotProven
+from taproot.lightning.swaps import check_swappable
 
 __all__ = ["check_payable", "check_same_invoice", "lockup_notes", "offer_for", "sync_swaps"]
 

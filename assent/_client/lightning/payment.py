@@ -10,7 +10,7 @@ from assent._client.lightning.offers import check_payable, check_same_invoice, o
 from assent._client.lightning.refund import refund_due
 from assent._client.lightning.status import POLL_S, next_step, provider_status, refresh_reports
 from assent._client.lightning.swaps import SwapInfo, swap_info
-from assent._client.payment_state.model import InvoiceStage, Payment
+from assent._client.payment_state.rules.model import InvoiceStage, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.following import at_repeated
@@ -27,7 +27,7 @@ from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, PeerError, Refused, Waiting
 from cluster.io.walletdb.states import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
-from cluster.protocol.records.payments import StopReason
+from cluster.protocol.records.client.payments import StopReason
 from taproot import Invoice
 
 __all__ = ["InvoicePayment", "PaidInvoice", "pay_invoice"]

@@ -13,7 +13,7 @@ from msgspec import Struct
 from assent._client.lightning.events import RefundDeferred, RefundRequested
 from assent._client.lightning.status import next_step
 from assent._client.lightning.swaps import find_swap
-from assent._client.payment_state.model import OPEN
+from assent._client.payment_state.rules.model import OPEN
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.fees import Fee
@@ -25,12 +25,12 @@ from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, UsageError, Waiting
 from cluster.io.walletdb.swaps import StoredSwap, locked_by
-from cluster.protocol.records.payments import PaymentKind, StopReason
+from cluster.protocol.records.client.payments import PaymentKind, StopReason
 from policy.profile.spend_words import odd_fee
 from policy.profile.wording import sats
 from taproot import CHANGE, OutPoint, WalletPath
 from taproot.build import build_refund
-from taproot.swap_fields import MOST_SWAPS
+from taproot.lightning.swap_fields import MOST_SWAPS
 
 __all__ = ["Refund", "refund_due", "refund_swap", "request_due_refunds"]
 

@@ -17,7 +17,7 @@ from chain.source import ChainTx
 from cluster.errors import UsageError
 from cluster.io.walletdb.states import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Invoice, script_to_address
 
 __all__ = [

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from assent._client.backups.copies import has_shares_outside
 from assent._client.datadir.records import wallets_of_client
 from assent._client.members.roster_stores import known_roster_store
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.resharing_advice import for_new_backup, for_stolen_share
-from cluster.admin.resharing_replies import ResharingShown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.control.resharing_replies import ResharingShown
+from cluster.admin.members.resharing_advice import for_new_backup, for_stolen_share
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.effective import chain_of
 
 __all__ = ["without_finished_steps"]

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from assent.node import process_of
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.member_requests import ListMembers
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.control.member_requests import ListMembers
 from cluster.errors import ClusterError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 
 __all__ = ["known_members", "ask_or_look_up", "is_served", "node_beside", "RESTARTING"]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from assent._client.members.known import known_members
-from cluster.admin.member_replies import SPLIT_ADVICE, MembersShown
+from cluster.admin.control.member_replies import SPLIT_ADVICE, MembersShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.release import RELEASE, release_name

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from cluster.admin.control.member_replies import MembersShown
 from cluster.admin.end_words import members_at_air_gapped
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.member_views import AtNode, members_shown
+from cluster.admin.members.member_views import AtNode, members_shown
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
 from cluster.process.party import Party, opened

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from assent._client.members.known import RESTARTING, ask_or_look_up, is_served, known_members, node_beside
 from assent._client.members.recorded import recorded_roster_store, with_roster
 from assent.node import Node, process_of
-from cluster.admin.member_files import read_members_file, roster_store_of
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.member_views import members_shown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_files import read_members_file, roster_store_of
+from cluster.admin.members.member_views import members_shown
 from cluster.errors import StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.roster.roster import Roster

@@ -16,7 +16,7 @@ from assent._client.moving.remains import Left, Remains
 from assent._client.moving.successor import Move
 from assent._client.moving.sweep import Sweep, SweepOptions, move_key, parts_of
 from assent._client.new_wallets.keygen import make_wallet
-from assent._client.payment_state.model import OPEN, Status
+from assent._client.payment_state.rules.model import OPEN, Status
 from assent._client.payments.order import output_of
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.session import ClientSession
@@ -24,7 +24,7 @@ from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Level
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ClusterError, StateError, Waiting
-from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.client.moves import MoveRecord
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.named_wallets import WALLET

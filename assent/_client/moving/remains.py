@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from msgspec import Struct
 
 from assent._client.payment_state.loop_outs import open_loops
-from assent._client.payment_state.model import InvoiceStage
+from assent._client.payment_state.rules.model import InvoiceStage
 from assent._client.payments.drafting.coins import CoinSet, Use, classify
 from assent._client.payments.drafting.selection import unlocked_coins
 from assent._client.payments.wording import summarise

@@ -8,7 +8,7 @@ from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.keeping import kept_client
 from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.records.moves import Retirement, RetirementRecord
+from cluster.protocol.records.client.moves import Retirement, RetirementRecord
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["reopen_wallet", "retire_wallet"]

@@ -19,7 +19,7 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.events import ignore
 from cluster.errors import PeerError, Waiting
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Coin
 from taproot.build import DUST_SATS
 from taproot.choose import Terms

@@ -16,8 +16,8 @@ from assent._client.moving.refusals import Refusal
 from assent._client.moving.remains import Remains, remains_of
 from assent._client.moving.sizing import Sizer
 from assent._client.paying import start_payment
-from assent._client.payment_state.model import OPEN, Payment, Status
 from assent._client.payment_state.refused_coins import COIN_FROZEN, Objection
+from assent._client.payment_state.rules.model import OPEN, Payment, Status
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving import waiting
 from assent._client.payments.fees import Fee, choose_rate, terms_of
@@ -30,7 +30,7 @@ from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import ClusterError, NoQuorum, Waiting
-from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput
+from cluster.protocol.records.client.payments import Origin, PaymentKind, PaymentOutput
 from policy.profile.wording import sats
 from taproot import OutPoint
 

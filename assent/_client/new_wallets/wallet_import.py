@@ -12,8 +12,8 @@ from assent._client.datadir.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event, Level
 from cluster.devices.client_wallets import full_name
+from cluster.devices.queries.wallet_search import WalletSearch
 from cluster.devices.taking import Read, find_by_name, import_records, is_common, lacks, unambiguous
-from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
 from cluster.process.device_connection import now
 from cluster.process.party import Party

@@ -12,7 +12,7 @@ from cluster.protocol.inputs.text import Kept
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from policy.profile.wording import shown
 from taproot import Network
-from taproot.invoices import NotProven, read_invoice
+from taproot.lightning.invoices import NotProven, read_invoice
 from taproot.uri import PaymentLink, is_link
 
 __all__ = ["link_note", "link_warnings", "payee_warnings"]

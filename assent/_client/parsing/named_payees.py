@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import Destination, read_destination
 from cluster.protocol.inputs.likeness import name_looks

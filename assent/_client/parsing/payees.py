@@ -10,7 +10,7 @@ from pathlib import Path
 
 from assent._client.parsing.entries import MAX_PAYEES, Entry, too_many_payees
 from assent._client.parsing.named_payees import Wallets, named_destination, payee_or_wallet
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from cluster.errors import UsageError
 from cluster.io.settings.user_files import unwrapped
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of

@@ -12,7 +12,7 @@ from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.inputs.destinations import looks_like_payee, read_destination
 from cluster.protocol.inputs.likeness import name_looks
-from cluster.protocol.records.own import PayeeForgotten
+from cluster.protocol.records.client.own import PayeeForgotten
 from policy.profile.wording import shown
 from taproot import script_to_address
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from assent._client.payment_state.paid_payees import index_queued_payments
+from assent._client.payment_state.database.paid_payees import index_queued_payments
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.payees.knowledge import EarlierPayment
 from cluster.protocol.payees.recognising import RECENT_PAYMENTS

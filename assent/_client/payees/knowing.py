@@ -9,11 +9,11 @@ from dataclasses import replace
 
 from assent._client.events import Named
 from assent._client.payees.history import PaidPayees
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from assent._client.payment_state.ledger import Ledger
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.payees.knowledge import NO_HISTORY, Knowledge, NameTable
 from cluster.protocol.payees.our_wallets import our_wallets
 from cluster.protocol.payees.recognising import Paid, paid_in, who_is_paid

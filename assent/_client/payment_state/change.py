@@ -7,7 +7,7 @@ from collections.abc import Collection
 from assent._client.payment_state.channel_accounts import read_accounts
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import open_loops
-from cluster.protocol.records.channel_accounts import AccountStage
+from cluster.protocol.records.client.channel_accounts import AccountStage
 from cluster.protocol.wallets.lanes import Lane
 from taproot import CHANGE
 

@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 from msgspec import Struct, field, msgpack
 
-from assent._client.payment_state.channel_tables import index_channel_record
+from assent._client.payment_state.database.channel_tables import index_channel_record
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import claim_txids
 from chain.source import ChainTx
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.records.client.channel_accounts import AccountStage, ChannelAccountRecord
 from policy.profile.wording import sats
 
 __all__ = [

@@ -8,14 +8,14 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
+from assent._client.payment_state.database.sources import source_name
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import all_loops, loop_of
-from assent._client.payment_state.model import Payment
-from assent._client.payment_state.sources import source_name
+from assent._client.payment_state.rules.model import Payment
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.channel_accounts import MovementRecord
-from cluster.protocol.records.loop_outs import LoopOutRecord
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.channel_accounts import MovementRecord
+from cluster.protocol.records.client.loop_outs import LoopOutRecord
+from cluster.protocol.records.client.payments import (
     ChannelOrderRecord,
     ChannelResultRecord,
     InvoicePaidRecord,

@@ -6,13 +6,13 @@ import time
 from collections.abc import Iterator
 
 from assent._client.datadir.stamps import file_stamp
-from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.database.index import PaymentIndex
 from cluster.errors import ChainError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
 from cluster.process.control_socket import process_at
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import PaymentKind, PaymentRecord
+from cluster.protocol.records.client.payments import PaymentKind, PaymentRecord
 
 __all__ = ["check_not_behind", "discount_jump"]
 

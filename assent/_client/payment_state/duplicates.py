@@ -8,12 +8,18 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
 
-from assent._client.payment_state.listed_spends import unsettled
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.database.listed_spends import unsettled
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payment_terms import OnChain
-from cluster.protocol.records.payments import Origin, PaymentOutput, PaymentRecord, StopReason, StopRecord
+from cluster.protocol.records.client.payment_terms import OnChain
+from cluster.protocol.records.client.payments import (
+    Origin,
+    PaymentOutput,
+    PaymentRecord,
+    StopReason,
+    StopRecord,
+)
 from taproot import OutPoint
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec import msgpack
 
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.channel_accounts import ForwardRecord
+from cluster.protocol.records.client.channel_accounts import ForwardRecord
 
 __all__ = [
     "ForwardTotals",

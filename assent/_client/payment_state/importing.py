@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from assent._client.payment_state.database.listed_spends import ListedSpend
 from assent._client.payment_state.duplicates import note_mined_batch
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.listed_spends import ListedSpend
 from assent._client.payment_state.missed import MissedSpends
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.model import Payment
 from chain.source import ChainTx
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.payments import (
     AttemptRecord,
     Origin,
     PaymentKind,
@@ -17,6 +16,7 @@ from cluster.protocol.records.payments import (
     PaymentRecord,
     Role,
 )
+from cluster.protocol.records.log import Body
 from curve import tagged_hash
 
 __all__ = ["forget_other_chains", "import_spends", "imported_id", "listed_records"]

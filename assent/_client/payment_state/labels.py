@@ -11,8 +11,8 @@ from collections.abc import Collection
 from typing import ClassVar
 
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent.events import Event, Level
 from cluster.io.walletdb.labels import Labels
 

@@ -9,16 +9,21 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from assent._client.datadir.records import reading_records, wallets_of_client
-from assent._client.payment_state.contacts import Contacts
-from assent._client.payment_state.doubts import doubt_open_payments
-from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.database.contacts import Contacts
+from assent._client.payment_state.database.doubts import doubt_open_payments
+from assent._client.payment_state.database.index import PaymentIndex
+from assent._client.payment_state.database.paid_payees import index_backlog
+from assent._client.payment_state.database.tables import (
+    INDEXED_KINDS,
+    clear,
+    index_other_payment,
+    index_record,
+)
+from assent._client.payment_state.database.unrecorded import has_due_facts, lay_out_facts, records_of_facts
 from assent._client.payment_state.loading import Extent, load_state
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.paid_payees import index_backlog
 from assent._client.payment_state.refused_coins import RefusedCoins
-from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_other_payment, index_record
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.turns import LockTurns
-from assent._client.payment_state.unrecorded import has_due_facts, lay_out_facts, records_of_facts
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.io.presence import exists
@@ -27,9 +32,9 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import pass_on_labels
 from cluster.io.walletdb.swaps import Swaps
 from cluster.process.party import Party
+from cluster.protocol.records.client.tokens import TOKEN_KINDS
 from cluster.protocol.records.log import Body, Head
 from cluster.protocol.records.table import note
-from cluster.protocol.records.tokens import TOKEN_KINDS
 
 __all__ = ["Ledger", "UsedIndexes"]
 

@@ -6,15 +6,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 
-from assent._client.payment_state.graph import Tx, TxGraph
-from assent._client.payment_state.index import PaymentIndex
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import FINAL_DEPTH, Payment
+from assent._client.payment_state.database.index import PaymentIndex
+from assent._client.payment_state.rules.graph import Tx, TxGraph
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.swaps import load_lockups
 from chain.source import ChainTx
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import Swaps
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import OutPoint
 
 __all__ = ["Extent", "load_state"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.loop_outs import LoopOutRecord
+from cluster.protocol.records.client.loop_outs import LoopOutRecord
 from taproot import OutPoint
 
 __all__ = [

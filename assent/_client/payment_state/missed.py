@@ -6,16 +6,22 @@ from functools import cached_property
 
 from assent._client.datadir.held_programs import hold_of
 from assent._client.datadir.records import reading_records
-from assent._client.payment_state.doubts import Outputs, is_missed, open_bills, pays_any, stopped_bills
+from assent._client.payment_state.database.doubts import (
+    Outputs,
+    is_missed,
+    open_bills,
+    pays_any,
+    stopped_bills,
+)
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import LONG_LIFE_MS
+from assent._client.payment_state.rules.model import LONG_LIFE_MS
 from cluster.devices.asked import requests_spending
 from cluster.devices.client_wallets import ClientWallets
 from cluster.protocol.members.predecessors import earlier_keys
 from cluster.protocol.members.roster_store import RosterStore
+from cluster.protocol.records.client.own import BehindSign, ClientBehind, MissedSpend
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentRecord
 from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.own import BehindSign, ClientBehind, MissedSpend
-from cluster.protocol.records.payments import AttemptRecord, PaymentRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tags import SpendShown
 from cluster.protocol.roster.roster import Roster

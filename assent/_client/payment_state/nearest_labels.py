@@ -12,7 +12,7 @@ from assent._client.payment_state.labels import transaction_labels
 from assent._client.payment_state.ledger import Ledger
 from chain.source import ChainTx
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import PaymentRecord
+from cluster.protocol.records.client.payments import PaymentRecord
 from taproot import CHANGE, Coin, OutPoint, WalletPath, script_to_address
 
 __all__ = ["coin_labels", "history_labels", "payment_records"]

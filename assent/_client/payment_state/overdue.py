@@ -5,9 +5,9 @@ It can still be mined afterwards, so only a transaction ends it: a cancellation 
 
 from __future__ import annotations
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
-from cluster.protocol.records.payments import StopReason
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment
+from cluster.protocol.records.client.payments import StopReason
 
 __all__ = ["is_overdue", "overdue_when"]
 

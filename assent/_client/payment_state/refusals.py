@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.doubts import is_called_paid
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.database.doubts import is_called_paid
+from assent._client.payment_state.database.sources import source_name
 from assent._client.payment_state.refused_coins import refusal_codes
-from assent._client.payment_state.sources import source_name
+from assent._client.payment_state.rules.model import Payment
 from assent._client.signing.verdicts import NodeVerdict, has_judged
-from cluster.protocol.records.payments import StopReason
-from policy.judging.channel_tags import INVOICE_TWICE
+from cluster.protocol.records.client.payments import StopReason
+from policy.judging.lightning.channel_tags import INVOICE_TWICE
 
 __all__ = ["is_perhaps_paid", "was_refused"]
 

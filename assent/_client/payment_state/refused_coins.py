@@ -8,14 +8,14 @@ from enum import IntEnum
 
 from msgspec.structs import replace
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from cluster.errors import Refused
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.records.client.payments import StopReason, StopRecord
 from cluster.protocol.wallets.wallet import Wallet
 from policy.judging import tags
-from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT, INVOICE_TWICE
+from policy.judging.lightning.channel_tags import EXIT_COIN, FUNDING_KEPT, INVOICE_TWICE
 from taproot import OutPoint
 
 __all__ = ["COIN_FROZEN", "Objection", "RefusedCoins", "may_be_about_coins", "refusal_codes", "with_refusal"]

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from assent._client.payment_state.index import PaymentIndex
-from assent._client.payment_state.model import Lockup, Payment
-from assent._client.payment_state.tables import TABLES
-from assent._client.payment_state.unrecorded import Fact, lay_out_facts, note_fact, recorded_provider
+from assent._client.payment_state.database.index import PaymentIndex
+from assent._client.payment_state.database.tables import TABLES
+from assent._client.payment_state.database.unrecorded import Fact, lay_out_facts, note_fact, recorded_provider
+from assent._client.payment_state.rules.model import Lockup, Payment
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import StoredSwap, Swaps
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, PsbtRefused, Spend, read_spend
-from taproot.swap_fields import may_have_swap
+from taproot.lightning.swap_fields import may_have_swap
 
 __all__ = ["has_unfinished_swaps", "load_lockups", "restore_swaps", "take_swaps", "unconfirmed_lockup_sats"]
 

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
+from assent._client.payment_state.database.tagged_spends import unrecorded_shown
+from assent._client.payment_state.events.reporting import record_events
 from assent._client.payment_state.importing import forget_other_chains, import_spends
-from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.labels import move_output_labels
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.missed import MissedSpends
-from assent._client.payment_state.model import Attempt, InvoiceStage, Payment
-from assent._client.payment_state.reporting import record_events
-from assent._client.payment_state.tagged_spends import unrecorded_shown
+from assent._client.payment_state.rules.invoices import preimage_of
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, InvoiceStage, Payment
 from chain.source import ChainTx
-from cluster.protocol.records.payments import PaymentKind, SettledRecord, StopReason, StopRecord
+from cluster.protocol.records.client.payments import PaymentKind, SettledRecord, StopReason, StopRecord
 from taproot import Network, OutPoint
 
 __all__ = ["refresh"]

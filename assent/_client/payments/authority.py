@@ -12,11 +12,11 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._client.payment_state.model import SWEEPING, Payment
+from assent._client.payment_state.rules.model import SWEEPING, Payment
 from assent._client.session import ClientSession
 from cluster.errors import StateError
 from cluster.protocol.messages.codec import Encoder, Identity, encode, stored_encoders
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.payments import (
     AttemptRecord,
     ChannelOrderRecord,
     PaymentKind,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import InvoiceStage, Payment
 from assent._client.payment_state.refusals import is_perhaps_paid
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import InvoiceStage, Payment
 from assent._client.payments.wording import (
     PERHAPS_PAID,
     explain_equal_rival,
@@ -14,7 +14,7 @@ from assent._client.payments.wording import (
 )
 from cluster.admin.dates import local_date
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused, UsageError
-from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.records.client.payments import StopReason, StopRecord
 from policy.profile.wording import shown
 
 __all__ = [

@@ -7,15 +7,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from assent._client.parsing.payees import Payee
-from assent._client.payment_state.model import LONG_LIFE_MS, fingerprint
-from assent._client.payment_state.sources import SourceBill
+from assent._client.payment_state.database.sources import SourceBill
+from assent._client.payment_state.rules.model import LONG_LIFE_MS, fingerprint
 from assent._client.payments.fees import Fee
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import invoice_to_pay, read_destination
 from cluster.protocol.inputs.sources import Source, linked_source
 from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.payments import (
     MAX_KEY_CHARS,
     MAX_NAME_CHARS,
     Origin,
@@ -25,7 +24,8 @@ from cluster.protocol.records.payments import (
     PaymentOutput,
     PaymentRecord,
 )
-from cluster.protocol.requests.payment_results import PayeeTexts
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.service.payment_results import PayeeTexts
 from taproot import MAX_INPUTS, Invoice, Network, OutPoint
 
 __all__ = ["Intending", "Link", "Merging", "Order", "output_of"]

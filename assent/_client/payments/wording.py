@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from string import hexdigits
 
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
-from assent._client.payment_state.model import REQUEST_DIGITS, SWEEPING, InvoiceStage, Payment
-from assent._client.payment_state.sources import source_name
+from assent._client.payment_state.database.sources import source_name
+from assent._client.payment_state.rules.by_channel import SENDING, UNDECIDED, ByChannel
+from assent._client.payment_state.rules.model import REQUEST_DIGITS, SWEEPING, InvoiceStage, Payment
 from assent._client.signing.verdicts import NodeVerdict, awaited_text
 from cluster.errors import one_line
-from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.records.client.payments import PaymentKind, StopReason, StopRecord
 from policy.judging.tags import OWNER_NO
 from policy.profile.wording import counted, sats
 from taproot import Network, script_to_address
@@ -88,7 +88,7 @@ _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTL
 
 def describe(payment: Payment, network: Network) -> str:
     """Return what a payment does, such as "5_000sat to 3 payees: bc1q... (named “Acme”) and 2 more"."""
-    from cluster.admin.payee_lines import quoted  # imported late: `balance` describes no payment
+    from cluster.admin.signing.payee_lines import quoted  # imported late: `balance` describes no payment
 
     record = payment.record
     purpose = f"to {one_line(name)}" if (name := source_name(record)) else "for a Lightning invoice"

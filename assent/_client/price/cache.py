@@ -16,7 +16,7 @@ from assent._client.price.source import PriceSource, read_source, source_file, s
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["Cached", "cached_price", "current_price", "remove_source", "renew_price", "use_source"]
 

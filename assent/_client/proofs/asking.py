@@ -34,7 +34,7 @@ from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.wallets.outputs import quorums
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import WalletPath
-from taproot.message_proofs import encode_signature
+from taproot.messages.message_proofs import encode_signature
 from taproot.spend import Claim
 
 __all__ = [

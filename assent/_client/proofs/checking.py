@@ -9,8 +9,8 @@ from assent._client.proofs.proof_file import AddressProof, ReservesProof, Reserv
 from assent.events import Progress
 from cluster.errors import Refused, UsageError
 from taproot import Network, OutPoint
-from taproot.keyless_proofs import is_keyless
-from taproot.message_proofs import verify_message
+from taproot.messages.keyless_proofs import is_keyless
+from taproot.messages.message_proofs import verify_message
 from taproot.scripts import address_to_script
 
 __all__ = ["check_address_proof", "check_signatures", "check_total", "invalid"]

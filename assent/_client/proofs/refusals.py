@@ -9,7 +9,7 @@ from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
-from taproot.message_text import text_fault
+from taproot.messages.message_text import text_fault
 
 __all__ = [
     "check_text",

@@ -50,7 +50,7 @@ from cluster.devices.asked import ClientRequest
 from cluster.errors import ChainError, UsageError
 from cluster.io.presence import exists
 from cluster.process.device_connection import now
-from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.spending.closing import WITHDRAWN
 from cluster.protocol.requests.proof_requests import MAX_PATHS
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import WalletPath

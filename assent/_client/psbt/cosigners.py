@@ -22,9 +22,9 @@ from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.kinds import Cosigned
 from cluster.protocol.records.journal import FinalRecord

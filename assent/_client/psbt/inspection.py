@@ -10,9 +10,9 @@ from assent._client.session import requests_for
 from assent._client.syncing.present import present_at
 from cluster.devices.replaced import signed_before
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.lock_words import Present
 from policy.profile.spend_words import Earlier, Unusual, odd_fee

@@ -26,7 +26,7 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
-from taproot.swap_fields import without_receipts
+from taproot.lightning.swap_fields import without_receipts
 
 __all__ = ["SignedPsbt", "as_usage_error", "sign_psbt"]
 

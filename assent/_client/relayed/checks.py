@@ -6,13 +6,13 @@ import hashlib
 
 from assent._client.payments.errors import bump_lowers_amount
 from assent.node import Node
-from cluster.admin.draft_needs import WeighDraft
-from cluster.admin.draft_verbs import CheckCancel
+from cluster.admin.control.draft_needs import WeighDraft
+from cluster.admin.signing.draft_verbs import CheckCancel
 from cluster.errors import Misbehaviour, PeerError, Refused, Waiting
-from cluster.protocol.requests.draft_checks import check_cancel, check_payees
-from cluster.protocol.requests.payment_results import PaymentInfo
+from cluster.protocol.requests.service.draft_checks import check_cancel, check_payees
+from cluster.protocol.requests.service.payment_results import PaymentInfo
+from cluster.protocol.requests.service.wallet_payloads import Drafted
 from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.wallet_payloads import Drafted
 from taproot import Invoice, Payment, Spend
 
 __all__ = ["check_lockup", "check_receipt", "check_relayed_bump", "check_relayed_cancel"]

@@ -17,14 +17,14 @@ from assent._client.settings.chosen_client import (
     serving_client,
 )
 from assent.node import Node, Signer
-from cluster.admin.replies import WalletCall
+from cluster.admin.control.replies import WalletCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.lending import LentKeys, stored_token
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import newest_roster
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.phone_requests import PhoneRequest, Result, Wish, expect, open_result
+from cluster.protocol.requests.service.phone_requests import PhoneRequest, Result, Wish, expect, open_result
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from assent._client.events import CoinsSpent, ConfirmationAwaited, report_payment
 from assent._client.pauses import pause_after
 from assent._client.payees.knowing import payees_in
-from assent._client.payment_state.model import HOLDING
+from assent._client.payment_state.rules.model import HOLDING
 from assent._client.payments.commands.dry_run import Preview
 from assent._client.payments.events import InvoiceDescribed, WithdrawalPlanned
 from assent._client.payments.order import Order
@@ -29,18 +29,17 @@ from assent._client.relayed.checks import (
 )
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent.events import Event, Level, Progress
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, Waiting, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.inputs.sources import Source
 from cluster.protocol.payees.knowledge import Knowledge
 from cluster.protocol.payees.shown import Payment as ShownPayment
-from cluster.protocol.records.payments import PaymentKind, Role
-from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
-from cluster.protocol.requests.payment_results import PaymentInfo
-from cluster.protocol.requests.phone_requests import Result, Wish, expect
-from cluster.protocol.requests.subject import Subject
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.records.client.payments import PaymentKind, Role
+from cluster.protocol.requests.service.draft_checks import check_fee, check_payees, read_draft
+from cluster.protocol.requests.service.payment_results import PaymentInfo
+from cluster.protocol.requests.service.phone_requests import Result, Wish, expect
+from cluster.protocol.requests.service.wallet_payloads import (
     Accepted,
     ConfirmDraft,
     DraftBump,
@@ -52,6 +51,7 @@ from cluster.protocol.requests.wallet_payloads import (
     Payee,
     Standing,
 )
+from cluster.protocol.requests.subject import Subject
 from taproot import CHANGE, Invoice, Payment, script_to_address
 
 __all__ = ["FirstDeviceNotice", "RelayedCommand", "already_started"]

@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from assent._client.addresses.addresses import NewAddress, process_address, process_gap_end
 from assent._client.relayed.connection import ServiceConnection
 from cluster.errors import ClusterError, PeerError, UsageError
-from cluster.protocol.requests.bounds import MAX_LISTED
-from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
-from cluster.protocol.requests.payment_results import PaymentInfo
-from cluster.protocol.requests.phone_requests import Result, Wish
-from cluster.protocol.requests.received import checked_balance, checked_coin
-from cluster.protocol.requests.wallet_payloads import (
+from cluster.protocol.requests.service.bounds import MAX_LISTED
+from cluster.protocol.requests.service.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
+from cluster.protocol.requests.service.payment_results import PaymentInfo
+from cluster.protocol.requests.service.phone_requests import Result, Wish
+from cluster.protocol.requests.service.received import checked_balance, checked_coin
+from cluster.protocol.requests.service.wallet_payloads import (
     AddressTaken,
     GetOverview,
     GetPayments,
@@ -27,7 +27,7 @@ from cluster.protocol.requests.wallet_payloads import (
     TakeAddress,
     Token,
 )
-from cluster.protocol.requests.wallet_results import Utxo
+from cluster.protocol.requests.service.wallet_results import Utxo
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [

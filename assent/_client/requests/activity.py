@@ -11,10 +11,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from assent.events import Event, Level
-from cluster.devices.activity import ActivitySearch, ListedRequest, OwnRequestSearch, read_activity
+from cluster.devices.queries.activity import ActivitySearch, ListedRequest, OwnRequestSearch, read_activity
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.clock import system_clock
-from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.spending.activity import ActivityEntry
 from cluster.protocol.requests.payment_orders import is_order
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from assent._client.payment_state.listed_spends import ListedSpend, store_missed_notes
+from assent._client.payment_state.database.listed_spends import ListedSpend, store_missed_notes
 from assent._client.requests.activity import (
     TimedQuestion,
     WalletActivity,
@@ -15,7 +15,7 @@ from assent._client.requests.activity import (
 from assent._client.requests.node_activity import NodeAnswer, ask_own_node
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
-from cluster.devices.activity import ListedRequest
+from cluster.devices.queries.activity import ListedRequest
 
 __all__ = ["LostRequests", "NodeAnswer", "find_lost_requests"]
 

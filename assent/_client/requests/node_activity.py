@@ -9,11 +9,11 @@ from functools import partial
 
 from assent._client.members.known import node_beside
 from assent.node import Node
-from cluster.admin.recent_verbs import FetchRecent, ListRecent
+from cluster.admin.signing.recent_verbs import FetchRecent, ListRecent
 from cluster.errors import ClusterError, Waiting
 from cluster.process.party import Party
-from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, decode
+from cluster.protocol.messages.spending.activity import ActivityEntry
 
 __all__ = ["NodeActivity", "NodeAnswer", "ask_own_node"]
 

@@ -8,8 +8,8 @@ from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import uses_store
 from assent._client.members.roster_stores import RESCUE_WAIT_S, barred_parties, node_beside
 from assent.node import Node
-from cluster.admin.requests import ListWallets
-from cluster.admin.status_replies import NodeWallet
+from cluster.admin.control.requests import ListWallets
+from cluster.admin.control.status_replies import NodeWallet
 from cluster.errors import ClusterError, ConfigError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, own_identity_beside

@@ -7,10 +7,10 @@ from enum import IntEnum, auto
 
 from msgspec import Struct
 
-from assent._client.payment_state.listed_spends import ListedSpend
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.database.listed_spends import ListedSpend
 from assent._client.payment_state.overdue import is_overdue, overdue_when
 from assent._client.payment_state.refused_coins import refusal_codes
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payments.drafting.coins import classify, has_room
 from assent._client.payments.drafting.drafting import read_payment
 from assent._client.payments.drafting.selection import ancestors_of, fee_shortfall
@@ -20,8 +20,8 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.io.walletdb.database import Utxo
-from cluster.protocol.records.payment_terms import OnChain
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payment_terms import OnChain
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import DUST_SATS, Coin, OutPoint
 
 __all__ = ["Group", "RescueCoins", "SentPayment", "was_too_dear"]

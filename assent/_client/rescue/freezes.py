@@ -11,10 +11,10 @@ from msgspec import Struct
 
 from assent._client.approver.approver import LOOK_S
 from assent.node import Node
+from cluster.admin.control.replies import FreezeState
+from cluster.admin.control.status_replies import NodeWallet, Receipt
 from cluster.admin.facts import all_called, no_wallet
-from cluster.admin.replies import FreezeState
-from cluster.admin.status_replies import NodeWallet, Receipt
-from cluster.devices.person_freezes import FreezeTally, FreezeView
+from cluster.devices.approver.person_freezes import FreezeTally, FreezeView
 from cluster.errors import ClusterError, PeerError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.protocol.roster.roster import Roster

@@ -15,11 +15,11 @@ from assent._client.rescue.events import ChannelsLeftOut
 from assent._client.syncing.state import KnownWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
-from cluster.admin.status_replies import NodeWallet
+from cluster.admin.control.status_replies import NodeWallet
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme, is_channel_wallet
 from policy.profile.wording import sats
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from assent._client.backend.sync_progress import SyncProgress
 from assent._client.events import SpendPrepared
-from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import COIN_FROZEN, refusal_codes
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
@@ -47,12 +47,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.io.walletdb.database import WalletDb
 from cluster.main.rescue_connection import RescueConnection
-from cluster.process.config import read_config
 from cluster.process.party import read_own_part
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Keys, Seed
 from cluster.protocol.members.copies import newest_roster
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
-from cluster.protocol.records.payments import PaymentKind, StopReason
+from cluster.protocol.records.client.payments import PaymentKind, StopReason
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import read_once
 from cluster.protocol.roster.roster import Roster
@@ -61,7 +61,7 @@ from taproot import OutPoint
 
 if TYPE_CHECKING:
     from cluster.features.phone.gateway.address import GatewayAddress
-    from cluster.process.gateway_config import AppGateway
+    from cluster.process.settings.gateway_config import AppGateway
 
 __all__ = [
     "PhoneAccess",

@@ -12,7 +12,7 @@ from assent._client.backups.backups import export_backup
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.keeping import uses_store
 from assent._client.payment_state.loop_outs import awaited_sats
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.rules.model import Attempt
 from assent._client.rescue.beside import wallets_beside
 from assent._client.rescue.coins import Group, RescueCoins, SentPayment
 from assent._client.rescue.events import ChainScanned, CoinsDeferred, CoinsLeftOut
@@ -34,8 +34,8 @@ from cluster.devices.sweep import (
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.backup import Backup

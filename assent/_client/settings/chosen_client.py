@@ -10,7 +10,7 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
 from cluster.protocol.members.device_members import client_name
-from cluster.protocol.requests.phone_requests import PhoneRequest, Wish
+from cluster.protocol.requests.service.phone_requests import PhoneRequest, Wish
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.roster.serving_client import clients_called, default_client
 from policy.profile.wording import shown

@@ -9,10 +9,10 @@ from cluster.errors import UsageError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.process.clock import system_clock
-from cluster.process.config import read_config
 from cluster.process.party import Party
 from cluster.process.service_replies import client_beside
-from cluster.protocol.records.own import DevicesAllowed
+from cluster.process.settings.config import read_config
+from cluster.protocol.records.client.own import DevicesAllowed
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.serving_client import default_client, paired_client
 from policy.profile.wording import shown

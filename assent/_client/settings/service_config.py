@@ -340,7 +340,7 @@ def _filter(fields: Fields) -> EventFilter:
 
 def _event_types(node: Node) -> tuple[str, ...]:
     # Imported late, because `assent run` reads this file too, and otherwise needs no payment code.
-    from assent._client.payment_state.event_log import EventType
+    from assent._client.payment_state.events.event_log import EventType
 
     hint = "write a list of event types, like [payment.confirmed, deposit.*]"
     types: list[str] = []

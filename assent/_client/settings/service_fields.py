@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from cluster.errors import UsageError
 from cluster.io.state_store.config import wrong_at
-from cluster.process.gateway_config import listening
+from cluster.process.settings.gateway_config import listening
 from policy.profile.tree import (
     Fields,
     Node,

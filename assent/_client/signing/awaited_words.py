@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from cluster.admin.dates import local_date
-from cluster.protocol.records.payment_terms import DELAY, PaymentCondition, condition_of_waits
+from cluster.protocol.records.client.payment_terms import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.still_needed import BudgetsUsed, StillNeeded
 from policy.judging.tags import CHAIN_FRESH
 from policy.profile.wording import duration

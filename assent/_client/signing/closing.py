@@ -16,7 +16,7 @@ from cluster.devices.withdrawals import Withdrawals
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import Party
-from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.spending.closing import WITHDRAWN
 from cluster.protocol.records.journal import ClosedRecord
 
 __all__ = [

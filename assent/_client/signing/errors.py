@@ -17,9 +17,9 @@ from assent._client.signing.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
 from cluster.process.device_connection import now
-from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.payee_facts import NAME_LISTED
+from cluster.protocol.messages.spending.closing import WITHDRAWN
+from cluster.protocol.messages.spending.payee_facts import NAME_LISTED
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.requests.possible_quorums import MOST_SEARCHED
 from policy.profile.wording import place

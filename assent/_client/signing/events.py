@@ -15,7 +15,7 @@ from assent.events import Event, Level
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
-from cluster.protocol.records.payment_terms import PaymentCondition
+from cluster.protocol.records.client.payment_terms import PaymentCondition
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.still_needed import BudgetsUsed
 from cluster.protocol.requests.subject import request_number

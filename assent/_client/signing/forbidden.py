@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import dry_run
 from assent._client.signing.remedies import REMEDIES
-from cluster.admin.refused_outputs import payee_tags, refused_alone
+from cluster.admin.signing.refused_outputs import payee_tags, refused_alone
 from cluster.devices.client_views import SigningView
 from cluster.errors import Refused, one_line
 from cluster.protocol.messages.kinds import Decision, DryRunReply, Verdict
-from cluster.protocol.messages.payee_facts import NAME_LISTED
+from cluster.protocol.messages.spending.payee_facts import NAME_LISTED
 from cluster.protocol.requests.bad_request import VOID_REQUESTS
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import DENY, OWNER_NO, PERSON_NO, TIER, UNLESS, WAIT_CANCELLED

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["by_device", "has_gateway", "known_phones"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from assent._client.signing.phones import by_device
-from cluster.protocol.messages.payee_facts import NAME_LISTED
+from cluster.protocol.messages.spending.payee_facts import NAME_LISTED
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.offers import NONCES_USED
 from cluster.protocol.requests.request_store import Quota

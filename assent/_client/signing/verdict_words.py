@@ -10,8 +10,8 @@ from cluster.devices.client_views import NodeView
 from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.signing import NO_REPORT
-from cluster.protocol.records.payment_terms import DELAY
+from cluster.protocol.messages.spending.signing import NO_REPORT
+from cluster.protocol.records.client.payment_terms import DELAY
 from cluster.protocol.requests.still_needed import StillNeeded, sentence
 from policy.judging.tags import APPROVER_CODES, NODE_BEHIND, awaits_chain, needs_owner
 from policy.profile.wording import remaining

@@ -41,9 +41,9 @@ from cluster.process.clock import system_clock
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.records.payment_terms import DELAY, PaymentCondition, condition_of_waits
+from cluster.protocol.records.client.payment_terms import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
-from cluster.protocol.requests.payment_results import NodeVerdict
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import APPROVER_CODES, ASK, ASK_NUMBER, awaits_news, needs_owner

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from assent._client.session import ClientSession
-from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.control.channel_replies import ChannelHealth
 from cluster.admin.facts import is_drill_due
 from cluster.devices.client_views import NodeView
 from cluster.errors import PeerError
@@ -130,7 +130,7 @@ def _channels(client: ClientSession, connection: ClientConnection) -> tuple[Chan
     entries = [entry for entry in client.book.wallets.values() if is_channel_wallet(entry.charter)]
     if not entries or (client.party.is_viewer and not client.party.receiver):
         return ()
-    from assent._client.channels.health import ask_health
+    from assent._client.channels.status.health import ask_health
 
     return tuple(ask_health(client, connection, it) for it in entries if it.wallet and it.wallet.may_receive)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.admin.status_replies import Alarm
+from cluster.admin.control.status_replies import Alarm
 
 __all__ = ["alarm_text", "is_often_brief", "plain_alarms", "what_happened", "worth_telling"]
 

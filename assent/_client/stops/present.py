@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._client.datadir.records import reading_records
-from assent._client.payment_state.doubts import can_pay_twice
+from assent._client.payment_state.database.doubts import can_pay_twice
+from assent._client.payment_state.database.queue import REVOKED
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import LONG_LIFE_MS
-from assent._client.payment_state.queue import REVOKED
+from assent._client.payment_state.rules.model import LONG_LIFE_MS
 from assent._client.stops.tagging import Tagger
 from cluster.devices.tag_stops import TagStop
 from cluster.process.device_snapshots import statements
 from cluster.process.party import Party
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.table import RULES
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.tags import WithdrawnPayment
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tags import WithdrawnPayment
-from cluster.protocol.records.payments import PaymentRecord, StopReason, StopRecord
-from cluster.protocol.records.tokens import TokenRevokedRecord
+from cluster.protocol.records.client.payments import PaymentRecord, StopReason, StopRecord
+from cluster.protocol.records.client.tokens import TokenRevokedRecord
 
 __all__ = ["confirming_withdrawal", "is_withdrawal", "revocations", "stored_board", "withdrawals"]
 

@@ -6,13 +6,13 @@ import hmac
 import re
 from dataclasses import dataclass, field
 
-from assent._client.payment_state.doubts import can_pay_twice
+from assent._client.payment_state.database.doubts import can_pay_twice
+from assent._client.payment_state.database.tagged_spends import earlier_spends
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Attempt, Payment
-from assent._client.payment_state.tagged_spends import earlier_spends
+from assent._client.payment_state.rules.model import Attempt, Payment
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.messages.tags import TAG_BYTES, Tags
-from cluster.protocol.records.payments import Role
+from cluster.protocol.messages.changes.tags import TAG_BYTES, Tags
+from cluster.protocol.records.client.payments import Role
 
 __all__ = ["Tagger"]
 

@@ -25,8 +25,8 @@ from cluster.io.storage.files import fsync_directory, move
 from cluster.io.storage.store import Store
 from cluster.io.storage.witness import Witness
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.client.writers import WriterRecord
 from cluster.protocol.records.log import Head, Record
-from cluster.protocol.records.writers import WriterRecord
 
 __all__ = ["Download", "replace_log", "set_log_aside", "writers_in"]
 

@@ -25,14 +25,14 @@ from cluster.io.state_store.findings import StoreFault
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.io.storage.store import Store
-from cluster.process.config import Config, parse_config, write_config
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
+from cluster.process.settings.config import Config, parse_config, write_config
 from cluster.process.state_mirror import where_of
 from cluster.protocol.keys.seed import Keys
+from cluster.protocol.records.client.own import BehindSign
+from cluster.protocol.records.client.writers import NO_TERM
 from cluster.protocol.records.log import Head
-from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
-from cluster.protocol.records.writers import NO_TERM
 
 __all__ = ["close_former", "forget_former", "record_leaving"]
 

@@ -20,11 +20,15 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.party import Party
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.journal import AddressRecord, FinalRecord, WalletRecord
-from cluster.protocol.records.log import NO_WALLET, Body, Record
-from cluster.protocol.records.moves import Retirement, RetirementRecord
-from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.moves import Retirement, RetirementRecord
+from cluster.protocol.records.client.own import (
+    BehindSign,
+    ClientBehind,
+    DevicesAllowed,
+    LabelRecord,
+    MissedSpend,
+)
+from cluster.protocol.records.client.payments import (
     AttemptRecord,
     InvoiceRecord,
     Origin,
@@ -35,8 +39,10 @@ from cluster.protocol.records.payments import (
     StopReason,
     StopRecord,
 )
+from cluster.protocol.records.client.tokens import TokenRevokedRecord
+from cluster.protocol.records.journal import AddressRecord, FinalRecord, WalletRecord
+from cluster.protocol.records.log import NO_WALLET, Body, Record
 from cluster.protocol.records.table import note, read
-from cluster.protocol.records.tokens import TokenRevokedRecord
 from policy.profile.wording import sats, shown
 from taproot.txids import txid_of
 

@@ -16,8 +16,8 @@ from assent.events import Progress
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.checking import Inventory
 from cluster.io.state_store.renewing import empty
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_state_store
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_state_store
 from cluster.protocol.records.table import note
 
 __all__ = ["extend", "publish"]

@@ -22,12 +22,12 @@ from cluster.io.state_store.writing import Writer
 from cluster.io.storage.datadir import DataDir, DataDirLock
 from cluster.io.storage.store import Store
 from cluster.process import state_mirror
-from cluster.process.config import read_config
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.client.writers import WriterRecord
 from cluster.protocol.records.log import NO_WALLET, Head, Record
-from cluster.protocol.records.writers import WriterRecord
 
 __all__ = ["Remote", "has_head", "last_writer", "local_log", "next_records", "upload_lock"]
 

@@ -18,7 +18,7 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S
-from cluster.protocol.records.writers import WriterRecord
+from cluster.protocol.records.client.writers import WriterRecord
 from curve import tagged_hash
 
 __all__ = [

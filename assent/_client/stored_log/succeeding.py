@@ -28,15 +28,15 @@ from cluster.io.state_store.sealing import default_store_id
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, read_private, write_private
 from cluster.process.clock import system_clock
-from cluster.process.config_edit import store_state_store
 from cluster.process.party import Party
+from cluster.process.settings.config_edit import store_state_store
 from cluster.process.state_mirror import sealer_of
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.protocol.keys.seed import Keys, Seed
+from cluster.protocol.records.client.own import BehindSign
+from cluster.protocol.records.client.writers import NO_TERM, FormerStore
 from cluster.protocol.records.log import Head
-from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
-from cluster.protocol.records.writers import NO_TERM, FormerStore
 
 __all__ = ["begin_move", "finish_move", "is_moving_to"]
 

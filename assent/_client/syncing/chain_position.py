@@ -12,8 +12,8 @@ from cluster.errors import ClusterError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
+from cluster.process.settings.config import read_config
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.protocol.wallets.leaf_locks import ChainPosition
 from taproot import AFTER_IS_TIME, Network

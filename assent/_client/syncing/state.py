@@ -13,19 +13,19 @@ from assent._client.backend.sync_progress import SyncProgress
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.payment_state.change import choose_change
 from assent._client.payment_state.channel_accounts import revert_removed_closes
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
-from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upkeep import refresh
 from assent._client.swap_proofs import with_swap_proofs
 from assent.events import Progress, ignore
 from assent_migrations.old_payments import record_old_payments, restore_old_requests
 from chain.source import ChainFault, Reporter, Source, Step, Tip
-from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
+from cluster.devices.queries.activity import ListedRequest
 from cluster.errors import ChainError, ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend
@@ -34,8 +34,8 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import has_current_version
 from cluster.io.walletdb.swaps import StoredSwap, Swaps
 from cluster.io.walletdb.sync import follow
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.records.journal import MAX_DATE_AHEAD_MS, WalletCreationTime
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet

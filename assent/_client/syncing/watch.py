@@ -11,13 +11,13 @@ from typing import ClassVar
 
 from assent._client.events import BackendLost
 from assent._client.keeping import NotKept, keep, must_keep
-from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payment_state.events.event_log import EventLog, WalletEvent
 from assent._client.store_gate import says_not_paid
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from assent.events import Event, Level
 from cluster.io.walletdb.events import Events
 from cluster.io.walletdb.incoming import MempoolWatcher
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from taproot import WalletPath
 
 __all__ = ["Activity", "follow_events", "watch"]

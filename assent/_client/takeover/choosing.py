@@ -33,14 +33,14 @@ from cluster.io.state_store.protocol import NoSuchKey
 from cluster.io.state_store.reading import read_chain
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_state_store
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S, Party, opened
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_state_store
 from cluster.process.state_mirror import sealer_of
-from cluster.protocol.records.own import BehindSign
-from cluster.protocol.records.payments import ChannelRequestRecord, ChannelResultRecord
+from cluster.protocol.records.client.own import BehindSign
+from cluster.protocol.records.client.payments import ChannelRequestRecord, ChannelResultRecord
+from cluster.protocol.records.client.writers import NO_TERM, WriterRecord
 from cluster.protocol.records.table import note, read
-from cluster.protocol.records.writers import NO_TERM, WriterRecord
 
 __all__ = ["leave_store", "renew_store", "use_store"]
 

@@ -9,9 +9,9 @@ from msgspec import json
 from assent._client.datadir.records import wallets_of_client
 from assent._client.datadir.set_aside import set_aside
 from assent._client.deliveries.recorded import mark_settings_stale
-from assent._client.payment_state.event_tables import lay_out_events
+from assent._client.payment_state.database.unrecorded import records_of_facts
+from assent._client.payment_state.events.event_tables import lay_out_events
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.unrecorded import records_of_facts
 from assent._client.payments.driving.unsent_claims import delete_unsent_notes
 from assent._client.tokens.tokens import announce_new_log
 from assent.events import ignore

@@ -36,10 +36,10 @@ from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.protocol import StoreUnavailable, VersionConflict
 from cluster.io.storage.store import Store
 from cluster.process.party import opened
+from cluster.protocol.records.client.own import BehindSign
+from cluster.protocol.records.client.writers import NO_TERM, WriterRecord
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.own import BehindSign
 from cluster.protocol.records.table import note
-from cluster.protocol.records.writers import NO_TERM, WriterRecord
 from policy.profile.wording import shown
 
 __all__ = ["BECOME_STANDBY", "begin_as_writer", "take_log", "take_over"]

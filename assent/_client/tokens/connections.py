@@ -18,7 +18,7 @@ from assent._client.tokens.tokens import (
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 from curve import SecretScalar, tagged_hash
 
 __all__ = ["AppLimits", "Connection", "Connections", "create_connection"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["left_today_msat", "renewal_trouble"]
 

@@ -9,8 +9,8 @@ from msgspec import Struct
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import NotKept, keep_all
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent._client.tokens.receipts import NodeReceipts, Unlock, tell_nodes
@@ -21,8 +21,8 @@ from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.payments import StopReason, StopRecord
-from cluster.protocol.records.tokens import Scope
+from cluster.protocol.records.client.payments import StopReason, StopRecord
+from cluster.protocol.records.client.tokens import Scope
 
 __all__ = ["Revocation", "TokenPayment", "revoke_and_withdraw"]
 

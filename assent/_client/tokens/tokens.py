@@ -32,8 +32,8 @@ from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import Encoder, decode, encode, stored_encoders
+from cluster.protocol.records.client.tokens import Scope, TokenRecord, TokenRevokedRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
 from cluster.protocol.requests.instructions import is_instruction, sign_instruction
 from curve import SecretScalar, tagged_hash
 

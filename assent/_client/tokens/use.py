@@ -18,9 +18,9 @@ from cluster.errors import StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.protocol.records.tokens import Scope, TokenRecord
+from cluster.process.settings.config import read_config
+from cluster.protocol.records.client.tokens import Scope, TokenRecord
 
 __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_info"]
 

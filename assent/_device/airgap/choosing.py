@@ -11,7 +11,7 @@ from cluster.features.airgap.device.envelope import AnswerEnvelope, BundleEnvelo
 from cluster.features.airgap.protocol.bundles import answered_date_ms
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
-from cluster.protocol.messages.offline import Bundle
+from cluster.protocol.messages.spending.offline import Bundle
 
 __all__ = ["unanswered_bundles"]
 

@@ -32,8 +32,8 @@ from cluster.features.pairing.protocol.pairing import Abort, Send, check_network
 from cluster.features.pairing.signer import adopt_first
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import read_own_part
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Keys
 from cluster.signer.node.vault import Vault
 

@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.policies.ready import built_in_policy_texts
 from assent.events import Progress
+from cluster.admin.control.member_replies import MemberChange, MembersShown
 from cluster.admin.end_words import members_at_air_gapped
-from cluster.admin.member_checks import member_named, parts_among
-from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
-from cluster.admin.member_verbs import members_at
+from cluster.admin.members.member_checks import member_named, parts_among
+from cluster.admin.members.member_reviews import ChangeReview, own_policies, review_of
+from cluster.admin.members.member_verbs import members_at
 from cluster.errors import StateError, UsageError
 from cluster.features.airgap.device.members import answer_without_bundle, without_bundle
 from cluster.features.airgap.device.owner import Owner

@@ -12,7 +12,7 @@ from assent._client.backups.backups import read_backup_file
 from assent._client.backups.sheet import write_sheet
 from assent.events import Event, Level, Progress, ignore
 from cluster.admin.facts import called, findable_index, wallet_moved
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.status.node_facts import backup_file_of
 from cluster.errors import Refused, StateError, one_line
 from cluster.features.airgap.device.round_trip import RunContext
 from cluster.io.storage.datadir import DataDir

@@ -11,12 +11,12 @@ from assent._client.members.news import members_if_known
 from assent._client.signing.events import with_codes
 from assent._client.signing.phones import known_phones
 from assent.node import Node
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
-from policy.judging.channel_tags import FROZEN
+from cluster.process.settings.config import read_config
+from policy.judging.lightning.channel_tags import FROZEN
 from policy.profile.wording import remaining
 
 __all__ = ["export_request", "obstacle", "own_request", "trip_warnings"]

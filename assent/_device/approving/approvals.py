@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from assent._client.members.news import members_if_known
 from assent.node import Node, Signer
-from cluster.admin.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
+from cluster.admin.control.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting
 from cluster.protocol.messages.states import UNPROVEN, Stage
 from cluster.protocol.roster.roster import match_words

@@ -13,8 +13,8 @@ from assent._client.signing.phones import known_phones
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent.node import Coordinator, Node
-from cluster.admin.member_files import roster_store_of
-from cluster.admin.replies import GrantShown
+from cluster.admin.control.replies import GrantShown
+from cluster.admin.members.member_files import roster_store_of
 from cluster.errors import ClusterError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir

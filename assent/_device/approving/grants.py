@@ -12,13 +12,13 @@ from collections.abc import Callable
 from assent._device.approving.approvals import only_match
 from assent._device.policies.profile_files import wall_ms
 from assent.node import Node
+from cluster.admin.control.replies import GrantShown
 from cluster.admin.facts import grant_facts
-from cluster.admin.grant_wallets import granting_wallet
-from cluster.admin.replies import GrantShown
+from cluster.admin.policy.grant_wallets import granting_wallet
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, WalletRecord

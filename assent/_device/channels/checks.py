@@ -13,8 +13,8 @@ from assent._client.syncing.state import KnownWallet, stored_wallet
 from assent._device.monitoring.readings import device_parties, read_parties
 from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.problems import Problem, ProblemCode, Reminder
-from cluster.admin.channel_replies import ChannelHealth
-from cluster.admin.status_replies import CoordinatorStatus
+from cluster.admin.control.channel_replies import ChannelHealth
+from cluster.admin.control.status_replies import CoordinatorStatus
 from cluster.errors import ClusterError, one_line
 from cluster.io.presence import is_dir, paths_in
 from cluster.io.storage.datadir import DataDir

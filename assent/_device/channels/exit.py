@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from assent._client.channels.listing import find_channel
 from assent.node import Node
-from cluster.admin.channel_replies import MemberChannel
+from cluster.admin.control.channel_replies import MemberChannel
 from cluster.errors import ConfigError
 
 __all__ = ["OwnChannel", "own_channel"]

@@ -12,7 +12,7 @@ from assent._client.backups.backups import VerifiedCopy, read_backup_file, verif
 from assent._device.approving.approvals import find_matter
 from assent.events import Event, Progress
 from assent.node import Node
-from cluster.admin.pending import WalletProposed
+from cluster.admin.control.pending import WalletProposed
 from cluster.errors import ClusterError, StateError, Waiting
 from cluster.io.presence import exists
 from cluster.io.storage.files import write_private

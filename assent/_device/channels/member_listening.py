@@ -9,7 +9,7 @@ from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint
 from cluster.io.transport.profile import loopback_of
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 
 __all__ = ["DEFAULT_PORT", "with_listener"]
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from assent.events import Event, Level, Progress
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.signer.backups import notes_record, restored_notes
+from cluster.features.channels.signer.recovery.backups import notes_record, restored_notes
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import note

@@ -13,8 +13,8 @@ from assent.node import process_of
 from cluster.admin.facts import called
 from cluster.errors import ClusterError, Refused
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.journal import (

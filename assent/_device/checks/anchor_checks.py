@@ -9,7 +9,7 @@ from assent._device.directory.anchors import is_on_data_disk
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent.node import Node
 from cluster.io.presence import is_dir
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 
 __all__ = ["anchor_problems"]
 

@@ -13,8 +13,8 @@ from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.database import WalletDb
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet

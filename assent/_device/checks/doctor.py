@@ -61,15 +61,15 @@ from assent._device.stores.server_checks import server_problems
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
-from cluster.admin.status_replies import Heads, NodeStatus
+from cluster.admin.control.status_replies import Heads, NodeStatus
 from cluster.errors import ClusterError, ConfigError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState
 from cluster.io.walletdb.backends import connect_backends
-from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
+from cluster.process.settings.config import Config, read_config
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import UNPROVEN, Stage
 from cluster.protocol.wallets.backup_channels import channels_in, rules_in

@@ -16,13 +16,13 @@ from assent._device.policies.profile_files import profile_of
 from assent._device.policies.ready import built_in_policy_texts
 from assent.events import Event
 from assent.node import Node
-from cluster.admin.status_replies import NodeStatus
+from cluster.admin.control.status_replies import NodeStatus
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.set_ups import every_ready_text, ready_policy
 from cluster.features.pairing.protocol.tiers import tiers_in, with_tiers
 from cluster.features.pairing.ready_policies import rebuilt
 from cluster.protocol.members.copies import newest_roster, open_backup
-from cluster.protocol.messages.device_notes import DeviceNote
+from cluster.protocol.messages.changes.device_notes import DeviceNote
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import NodeEntry, Roster
 from cluster.protocol.wallets.charter import Charter

@@ -11,7 +11,7 @@ from assent._client.members.roster_stores import known_members, known_roster_sto
 from assent._device.checks.losses import WalletView, wallet_views
 from assent.events import Event, Level, Progress
 from assent.node import Node
-from cluster.admin.member_effects import harm_of
+from cluster.admin.members.member_effects import harm_of
 from cluster.errors import ClusterError, Refused, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now

@@ -19,7 +19,7 @@ from assent.events import Progress
 from cluster.errors import StateError, UsageError
 from cluster.io.storage.anchor import Anchor, check_new_anchor
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.seed import Seed
 
 __all__ = [

@@ -11,8 +11,8 @@ from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private, write_public
 from cluster.io.storage.store import Store
-from cluster.process.config import Config, write_config
 from cluster.process.party import public_file, seal_seed
+from cluster.process.settings.config import Config, write_config
 from cluster.protocol.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Record

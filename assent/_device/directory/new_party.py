@@ -15,8 +15,8 @@ from assent._device.policies.profile_files import first_policy, read_profile_fil
 from assent._device.policies.wallet_ids import require_wallet_ids
 from assent.events import Progress
 from cluster.errors import UsageError
-from cluster.process.config import Config
 from cluster.process.party import public_file
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Record

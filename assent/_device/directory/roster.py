@@ -11,8 +11,8 @@ from cluster.errors import ConfigError, StateError
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import MAX_FILE_BYTES, write_public
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import history_of, open_backup, roster_records, verified_history
 from cluster.protocol.members.effective import effective_roster
 from cluster.protocol.members.history import History

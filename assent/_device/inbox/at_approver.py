@@ -14,11 +14,11 @@ from assent._device.approving.approvals import only_match
 from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
 from assent._device.members.voters import ApproverVoter
 from assent.events import Progress
-from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.peer_change_words import is_cancel_unconfirmed
-from cluster.admin.pending import ChangeShown, PayeeProposed
-from cluster.devices.person_changes import ChangeView
-from cluster.devices.person_requests import RequestView
+from cluster.admin.control.member_replies import MemberChange, MembersShown
+from cluster.admin.control.pending import ChangeShown, PayeeProposed
+from cluster.admin.policy.peer_change_words import is_cancel_unconfirmed
+from cluster.devices.approver.person_changes import ChangeView
+from cluster.devices.approver.person_requests import RequestView
 from cluster.errors import PeerError, UsageError
 from cluster.process.device_connection import PersonConnection
 

@@ -6,13 +6,13 @@ from dataclasses import dataclass
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.members.news import members_if_known
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.results.listing import list_payments
 from assent._client.payments.results.request_ids import request_at_client
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.syncing.state import KnownWallet, open_wallet
 from assent.events import ignore
-from cluster.admin.member_replies import MemberChange
+from cluster.admin.control.member_replies import MemberChange
 from cluster.errors import ConfigError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened

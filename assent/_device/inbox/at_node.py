@@ -11,11 +11,11 @@ from assent._device.approving.approvals import only_match, with_fingerprint
 from assent._device.inbox.found import Found, found_proposal, id_digits, no_open_request, unknown_id
 from assent._device.inbox.lock_times import with_lock_distance
 from assent.node import Node
-from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.pending import ChangeShown, Matter, PayeeProposed, RequestShown, is_blocked
+from cluster.admin.control.member_replies import MemberChange, MembersShown
+from cluster.admin.control.pending import ChangeShown, Matter, PayeeProposed, RequestShown, is_blocked
 from cluster.errors import ClusterError, UsageError
 from cluster.io.presence import exists
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = [
     "NodeInbox",

@@ -16,13 +16,8 @@ from assent._device.inbox.at_node import NodeInbox, is_open, to_propose_again
 from assent._device.inbox.found import id_digits
 from assent._device.policies.reviewing import read_payee_files
 from assent.events import Progress
-from cluster.admin.end_words import at_air_gapped
-from cluster.admin.late_replies import check_refusal, require_open
-from cluster.admin.member_replies import MemberChange
-from cluster.admin.member_verbs import members_at
-from cluster.admin.node_queries import NodeQueries
-from cluster.admin.payee_views import shown_at_node
-from cluster.admin.pending import (
+from cluster.admin.control.member_replies import MemberChange
+from cluster.admin.control.pending import (
     ChangeShown,
     CopyAwaited,
     Matter,
@@ -30,7 +25,12 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.policies import changes_shown, upgraded_changes
+from cluster.admin.end_words import at_air_gapped
+from cluster.admin.members.member_verbs import members_at
+from cluster.admin.node_queries import NodeQueries
+from cluster.admin.policy.late_replies import check_refusal, require_open
+from cluster.admin.policy.payee_views import shown_at_node
+from cluster.admin.policy.policies import changes_shown, upgraded_changes
 from cluster.errors import StateError, UsageError
 from cluster.features.airgap.device.changes import answer_with_cancellations
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.admin.pending import Matter, RequestShown
+from cluster.admin.control.pending import Matter, RequestShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from policy.profile.lock_words import blocks_ahead, height_line

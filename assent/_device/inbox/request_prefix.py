@@ -7,10 +7,10 @@ from assent._device.approving.approvals import hex_prefix
 from assent._device.inbox.at_node import find_at_node
 from assent._device.inbox.found import id_digits, no_open_request
 from assent.node import Node
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["request_prefix"]
 

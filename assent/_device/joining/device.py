@@ -22,9 +22,9 @@ from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private, write_public
-from cluster.process.config import COMPANION_ROLES, Config, read_config, write_config
-from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party, opened, public_file
+from cluster.process.settings.config import COMPANION_ROLES, Config, read_config, write_config
+from cluster.process.settings.gateway_config import GatewayConfig
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.journal import RosterRecord

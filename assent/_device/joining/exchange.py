@@ -20,7 +20,7 @@ from cluster.features.airgap.protocol.bundles import read_answer
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.messages.spending.offline import BundleAsk
 
 __all__ = ["Exchange", "SetUpExchange", "after_online_nodes", "is_from_ended_set_up", "foreign_answer"]
 

@@ -19,7 +19,7 @@ from assent._device.joining.events import AwaitingKeygen, GeneratingKey, Startin
 from assent._device.processes.processes import in_background
 from assent.events import Progress
 from assent.node import Node
-from cluster.admin.pending import WalletProposed
+from cluster.admin.control.pending import WalletProposed
 from cluster.errors import ClusterError, StateError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.keygen import (

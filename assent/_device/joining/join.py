@@ -34,8 +34,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint, is_onion, listening_at
 from cluster.io.transport.own_address import address_towards
 from cluster.io.transport.profile import loopback_of
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.device_members import coordinator_name
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.roster.roster import NAME, Roster

@@ -27,7 +27,7 @@ from cluster.features.pairing.protocol.pairing import MAX_NAME, check_name
 from cluster.features.pairing.protocol.planning import TREASURER
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import COMPANION_ROLES, read_config
+from cluster.process.settings.config import COMPANION_ROLES, read_config
 from cluster.protocol.keys.seed import Seed
 
 __all__ = ["back_up_seed", "begin_setup", "device_name", "open_device", "setup_datadir", "setup_lock"]

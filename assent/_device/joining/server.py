@@ -30,10 +30,10 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.io.transport import listening_at
 from cluster.io.transport.pairing import PairingListener
-from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.hardening import conceal_process
 from cluster.process.party import public_file
 from cluster.process.sandbox import deny_reading
+from cluster.process.settings.config import COMPANION_ROLES, read_config
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.release import mismatch_text
 from cluster.protocol.roster.public_part import PublicPart, read_public_part

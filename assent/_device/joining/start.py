@@ -55,8 +55,8 @@ from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint, is_onion
 from cluster.io.transport.own_address import own_address
-from cluster.process.config import COMPANION_ROLES, read_config
-from cluster.process.gateway_config import GatewayConfig, listening
+from cluster.process.settings.config import COMPANION_ROLES, read_config
+from cluster.process.settings.gateway_config import GatewayConfig, listening
 from cluster.protocol.roster.roster import NAME
 
 __all__ = ["DEFAULT_PORT", "DEFAULT_WALLET", "WalletOptions", "not_for_seller", "start_wallet"]

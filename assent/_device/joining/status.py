@@ -11,7 +11,7 @@ from cluster.features.pairing.protocol.messages import ServerReply
 from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.roster.public_part import read_public_part
 

@@ -26,7 +26,7 @@ from cluster.features.pairing.protocol.messages import ServerReply, read_device_
 from cluster.features.pairing.protocol.participant import UNOPENED
 from cluster.protocol.messages.codec import BadMessage, decode, header_of, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind, SignedMessage
-from cluster.protocol.messages.offline import Bundle, BundleAnswer
+from cluster.protocol.messages.spending.offline import Bundle, BundleAnswer
 
 __all__ = ["ADMISSION_STEPS", "SET_UP_STEPS", "Step", "is_last_answer", "step_of"]
 

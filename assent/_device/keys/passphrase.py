@@ -7,8 +7,8 @@ from cluster.errors import UsageError, WrongPassphrase
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import COMPANION_ROLES
 from cluster.process.party import seal_seed, unseal_seed
+from cluster.process.settings.config import COMPANION_ROLES
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from assent._device.members.vacancies import replacement
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.messages import SeatKeys
 from cluster.protocol.members.roster_store import RosterStore

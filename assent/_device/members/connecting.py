@@ -14,8 +14,8 @@ from cluster.features.pairing.protocol.admission.invitation import CoordinatorAd
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import check_endpoint, is_onion
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.carrying import is_awaited
 from cluster.protocol.members.roster_store import RosterStore

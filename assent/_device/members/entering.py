@@ -32,9 +32,9 @@ from cluster.features.pairing.protocol.releases import PROBE
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import is_onion, listening_at
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import own_identity_beside
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.roster_store import RosterStore
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from assent._client.members.roster_stores import known_members, known_roster_store, store_members_file
 from assent._device.newcomers.pending import enter_if_admitted
-from cluster.admin.member_files import MAX_FILE_BYTES, read_members_file, write_members_file
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_files import MAX_FILE_BYTES, read_members_file, write_members_file
 from cluster.errors import UsageError
 from cluster.features.pairing.process.pending import still_pending
 from cluster.io.presence import exists

@@ -34,8 +34,8 @@ from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitatio
 from cluster.features.pairing.protocol.pairing import Abort, Send
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import NodeEndpoint, is_onion
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed, TransportKey
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits

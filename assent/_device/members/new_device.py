@@ -26,9 +26,9 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.transport import listening_at
 from cluster.io.transport.profile import loopback_of
-from cluster.process.config import Config, read_config, write_config
-from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import opened
+from cluster.process.settings.config import Config, read_config, write_config
+from cluster.process.settings.gateway_config import GatewayConfig
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.roster.public_part import PublicPart
 

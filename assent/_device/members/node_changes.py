@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from assent._device.members.devices import node_named
 from assent._device.members.voters import NodeVoter, Voter
-from cluster.admin.member_checks import removal, spare_keys
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.node_changes import dealers_left
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_checks import removal, spare_keys
+from cluster.admin.members.node_changes import dealers_left
 from cluster.errors import UsageError
 from cluster.process.device_connection import now
 from cluster.process.party import own_identity_beside

@@ -17,7 +17,7 @@ from assent._device.members.starting_policies import Choice, PolicySource
 from assent._device.members.vacancies import check_names, listen_endpoint
 from assent._device.members.voters import NodeVoter, Voter
 from assent._device.renewal.renewal import check_renewable
-from cluster.admin.member_checks import member_named
+from cluster.admin.members.member_checks import member_named
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place

@@ -13,7 +13,7 @@ from cluster.features.pairing.protocol.set_ups import COMPANY, SPARE, TILL
 from cluster.features.pairing.protocol.tiers import TIERS, Tiers, tiers_in
 from cluster.features.pairing.ready_policies import Ready, payee_names, rebuilt, recognised
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees
+from cluster.protocol.messages.changes.device_notes import DeviceNote, NotedPayees
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.signer.judge.noted_policy import noted_policy
 from policy.comparing.diff import Direction, compare

@@ -19,12 +19,12 @@ from assent._device.policies.noted import notes_of_node
 from assent._device.policies.ready import built_in_policy_texts
 from assent._device.renewal.client_plan import read_plan
 from assent.node import Node
-from cluster.admin.member_checks import member_named, parts_among
-from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
-from cluster.admin.member_replies import MemberShown, MembersShown
-from cluster.admin.node_changes import node_change
-from cluster.admin.resharing_replies import NodeChange
-from cluster.admin.status_replies import Heads
+from cluster.admin.control.member_replies import MemberShown, MembersShown
+from cluster.admin.control.resharing_replies import NodeChange
+from cluster.admin.control.status_replies import Heads
+from cluster.admin.members.member_checks import member_named, parts_among
+from cluster.admin.members.member_effects import KnownPolicies, WalletEffect, check_effects, effects
+from cluster.admin.members.node_changes import node_change
 from cluster.errors import ClusterError, Refused, StateError
 from cluster.features.pairing.newcomer_policies import Knowledge, with_compared_policies
 from cluster.process.device_connection import now
@@ -35,8 +35,8 @@ from cluster.protocol.members.holders import epoch_after, targets_of
 from cluster.protocol.members.minor_changes import is_minor
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.messages.changes.device_notes import Device
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import digest
 

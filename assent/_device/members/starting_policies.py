@@ -23,9 +23,9 @@ from assent._device.policies.differences import difference_lines
 from assent._device.policies.noted import notes_of_node
 from assent._device.policies.ready import built_in_policy_texts
 from assent.node import Node
-from cluster.admin.pending import Difference
+from cluster.admin.control.pending import Difference
 from cluster.errors import ClusterError, UsageError
-from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.channels.signer.setup.policy import first_channel_texts
 from cluster.features.pairing.newcomer_policies import noted_digests
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
 from cluster.features.pairing.protocol.set_ups import (
@@ -39,7 +39,7 @@ from cluster.features.pairing.ready_policies import address_of, with_noted_figur
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.messages.changes.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet

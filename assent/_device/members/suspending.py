@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 
 from assent._device.members.reviewing import known_policies, suspendable
 from assent.node import Node, Signer
-from cluster.admin.member_effects import suspension_warnings
-from cluster.admin.member_files import roster_store_of
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_effects import suspension_warnings
+from cluster.admin.members.member_files import roster_store_of
 from cluster.errors import ClusterError, UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now

@@ -12,7 +12,7 @@ from assent._device.members.voters import ApproverVoter, NodeVoter, Voter
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent.node import Node
-from cluster.admin.status_replies import Receipt
+from cluster.admin.control.status_replies import Receipt
 from cluster.errors import ClusterError
 from cluster.features.pairing.protocol.set_ups import is_plain_address
 from cluster.protocol.members.thefts import ever_held

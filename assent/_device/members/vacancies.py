@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.admin.member_checks import member_named, removal
-from cluster.admin.member_replies import MemberShown, MembersShown
+from cluster.admin.control.member_replies import MemberShown, MembersShown
+from cluster.admin.members.member_checks import member_named, removal
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.inviter import Vacancy
 from cluster.features.pairing.protocol.admission.messages import Seat

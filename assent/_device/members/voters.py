@@ -13,16 +13,16 @@ from assent._device.directory.locating import RETIRED
 from assent._device.renewal.renewal import retirement
 from assent.events import Progress
 from assent.node import Node, Signer
-from cluster.admin.member_checks import check_proposal
-from cluster.admin.member_files import origins_in, roster_store_of
-from cluster.admin.member_replies import MembersShown
-from cluster.admin.member_views import members_shown
-from cluster.admin.node_changes import check_acknowledged
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_checks import check_proposal
+from cluster.admin.members.member_files import origins_in, roster_store_of
+from cluster.admin.members.member_views import members_shown
+from cluster.admin.members.node_changes import check_acknowledged
 from cluster.errors import AuthenticationError, ClusterError, ConfigError, PeerError, StateError, Waiting
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.roster_store import RosterStore

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from assent._device.monitoring.readings import OracleStatus, Reading, Role, read_parties
 from assent._device.monitoring.service_status import ServiceStatus, StoppedPart
-from cluster.admin.status_replies import NodeStatus, StoreShown
+from cluster.admin.control.status_replies import NodeStatus, StoreShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.connector import LinkState

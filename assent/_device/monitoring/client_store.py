@@ -18,7 +18,7 @@ from cluster.errors import ClusterError, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["ClientStore", "KeyChange", "has_next_key", "read_client_store"]
 

@@ -6,11 +6,11 @@ from collections.abc import Collection
 
 from assent._device.policies.noted import notes_at
 from assent._device.policies.ready import built_in_policy_texts
-from cluster.admin.status_replies import NodeStatus
+from cluster.admin.control.status_replies import NodeStatus
 from cluster.features.pairing.protocol.set_ups import SPARES
 from cluster.features.pairing.ready_policies import rebuilt
 from cluster.io.storage.datadir import DataDir
-from cluster.protocol.messages.device_notes import Device, DeviceNote
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["MISSING_AFTER_S", "missing_nodes", "staying_on"]

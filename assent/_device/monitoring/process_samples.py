@@ -11,8 +11,8 @@ from assent._device.monitoring.client_store import ClientStore
 from assent._device.monitoring.missing_nodes import missing_nodes
 from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
-from cluster.admin.channel_replies import ChannelHealth
-from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
+from cluster.admin.control.channel_replies import ChannelHealth
+from cluster.admin.control.status_replies import CoordinatorStatus, NodeStatus
 from cluster.io.transport.connector import LinkState
 from cluster.protocol.messages.states import Stage
 

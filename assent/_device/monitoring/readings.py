@@ -14,17 +14,17 @@ from assent._client.members.known import node_beside
 from assent._client.settings.service_config import service_file
 from assent._device.monitoring.client_store import ClientStore, KeyChange, has_next_key, read_client_store
 from assent._device.monitoring.service_status import ServiceStatus
-from cluster.admin import requests
-from cluster.admin.member_requests import ListMembers
-from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
+from cluster.admin.control import requests
+from cluster.admin.control.member_requests import ListMembers
+from cluster.admin.control.status_replies import CoordinatorStatus, NodeStatus, WalletShown
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
-from cluster.process.config import read_config
 from cluster.process.control_socket import control_call
 from cluster.process.device_connection import check_member
 from cluster.process.party import opened, own_identity_beside, public_file
+from cluster.process.settings.config import read_config
 from cluster.protocol.roster.public_part import read_public_part
 from cluster.protocol.roster.roster import RosterError
 

@@ -31,7 +31,7 @@ from cluster.io.presence import exists
 from cluster.io.state_store.config import is_loopback
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
-from cluster.process.gateway_config import listening
+from cluster.process.settings.gateway_config import listening
 
 __all__ = ["MAX_CONNECTIONS", "Endpoint", "own_token_file", "read_endpoint", "serve_metrics"]
 

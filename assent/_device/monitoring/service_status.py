@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.control.channel_replies import ChannelHealth
 
 __all__ = ["FollowedWallet", "ServiceStatus", "StoppedPart", "StoreContact"]
 

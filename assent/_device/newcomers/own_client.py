@@ -26,7 +26,7 @@ from cluster.errors import ClusterError, ConfigError, Refused, StateError
 from cluster.io.presence import exists
 from cluster.io.state_store.config import StoreLocation
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config, read_config
+from cluster.process.settings.config import Config, read_config
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.copies import (
@@ -37,9 +37,9 @@ from cluster.protocol.members.copies import (
     verified_history,
 )
 from cluster.protocol.messages.states import Stage
+from cluster.protocol.records.client.own import ProgramsHeld
 from cluster.protocol.records.journal import WalletCreationTime
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.own import ProgramsHeld
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.backup import made_ms_in

@@ -14,8 +14,8 @@ from assent._client.session import ClientSession
 from assent._device.newcomers.own_client import wallet_records
 from assent.events import Progress, ignore
 from assent.node import Coordinator, Node
-from cluster.admin.member_files import read_members_file
-from cluster.admin.status_replies import WalletShown
+from cluster.admin.control.status_replies import WalletShown
+from cluster.admin.members.member_files import read_members_file
 from cluster.errors import ClusterError, PeerError
 from cluster.features.pairing.process.carrier import Carrier
 from cluster.features.pairing.process.pending import (
@@ -28,9 +28,9 @@ from cluster.features.pairing.process.pending import (
 from cluster.features.pairing.protocol.admission.plan import Pending
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened, own_identity_beside
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Keys, Seed
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.messages.states import Stage

@@ -11,11 +11,8 @@ from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.members.statements import Answer
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.members import Link
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.freezes import FreezeReceived
-from cluster.protocol.records.heads import LineageRecord, QuarantineRecord
 from cluster.protocol.records.journal import (
     FrozenRecord,
     GrantRecord,
@@ -26,7 +23,10 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import LinkRecord, NodeJoined, Resumed, SeatTaken, Suspended
-from cluster.protocol.records.sources import RefusedSpend, UnrequestedSpend
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.freezes import FreezeReceived
+from cluster.protocol.records.signer.heads import LineageRecord, QuarantineRecord
+from cluster.protocol.records.signer.sources import RefusedSpend, UnrequestedSpend
 from cluster.protocol.wallets.charter_summary import leaf_line, participant_names
 from cluster.protocol.wallets.leaf_locks import ChainPosition
 from cluster.signer.judge.grants import GrantBody, id_of_grant

@@ -25,13 +25,13 @@ from taproot import (
     WalletPath,
 )
 from taproot.framing import Cursor, Frame, Map, read_frame
-from taproot.invoice_amounts import with_amount
-from taproot.invoices import NotProven, read_invoice
+from taproot.lightning.invoice_amounts import with_amount
+from taproot.lightning.invoices import NotProven, read_invoice
+from taproot.lightning.swap_fields import INVOICE, TERMS, proven
+from taproot.lightning.swaps import read_swap
 from taproot.reading import TAPROOT_SIGNATURES, double_sha256, read_document
 from taproot.scripts import describe_script
 from taproot.spend import ChannelPayment, spend_of_claim, spend_of_payment
-from taproot.swap_fields import INVOICE, TERMS, proven
-from taproot.swaps import read_swap
 
 __all__ = ["as_signed", "outline_of"]
 

@@ -13,20 +13,20 @@ from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.state import NodeState, PastPolicy
 from cluster.protocol.board.payee_words import amount_line
 from cluster.protocol.board.statements import parse, statement_id
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.payees import PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeConsented, ChangeEnded, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded
-from cluster.protocol.requests.amount_changes import amount_changes
-from cluster.protocol.requests.changed_destinations import ChangedDestinations
-from cluster.protocol.requests.payee_proposals import ACTIONS, Action
-from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.records.signer.payees import PayeeStatement, PayeeTimed, ProposalEnded
+from cluster.protocol.requests.changes.amount_changes import amount_changes
+from cluster.protocol.requests.changes.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.changes.payee_proposals import ACTIONS, Action
+from cluster.protocol.requests.changes.policy_changes import Terms
 from policy.comparing.edits import edits
 
 __all__ = ["PolicyChanges"]

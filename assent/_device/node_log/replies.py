@@ -20,8 +20,8 @@ from cluster.protocol.board.statements import statement_id
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, ApproverReply, Decision
 from cluster.protocol.records.journal import AnswerRecord, ApproverReplyRecord
-from cluster.protocol.records.precedents import RefusalRecord
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
+from cluster.protocol.records.signer.precedents import RefusalRecord
 from cluster.protocol.requests.precedents import BINDS_MS, payments_in
 from cluster.protocol.requests.proof_requests import text_id
 from cluster.protocol.roster.roster import PersonEntry

@@ -20,12 +20,12 @@ from assent._device.node_log.scratch import Scratch
 from assent._device.node_log.selection import Selection
 from assent._device.node_log.state import NodeState
 from assent._device.node_log.trail import Overlap, Trail
-from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Request
+from cluster.protocol.messages.spending.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.types import SignedMessage
-from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
-from cluster.protocol.records.channels import ChannelVerdictRecord
+from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channel.channels import ChannelVerdictRecord
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ApproverReplyRecord,
@@ -36,8 +36,8 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.precedents import KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
+from cluster.protocol.records.signer.precedents import KeptReplyRecord, RefusalRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.psbt_id import without_signing_fields
 from cluster.protocol.wallets.charter_summary import participant_names
@@ -46,7 +46,7 @@ from curve import tagged_hash
 from policy.judging import tags
 from taproot import PsbtRefused, Spend
 from taproot.framing import sized
-from taproot.invoices import NotProven
+from taproot.lightning.invoices import NotProven
 
 __all__ = ["Requests"]
 

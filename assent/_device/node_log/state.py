@@ -7,15 +7,15 @@ from collections.abc import Callable, Iterable
 from functools import cached_property
 
 from assent._device.node_log.entries import PolicyUsed
-from cluster.admin.policy_payees import payees_in
+from cluster.admin.policy.policy_payees import payees_in
 from cluster.errors import ClusterError
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, PolicyRecord, RosterRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import Resumed, Suspended
+from cluster.protocol.records.signer.freezes import FreezeReceived
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import charter_with

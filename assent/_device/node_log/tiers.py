@@ -12,10 +12,10 @@ from dataclasses import replace
 from assent._device.node_log.entries import Uncounted
 from policy.exposure.places import layers
 from policy.judging import tags
-from policy.judging.conditions import said_of
 from policy.judging.facts import Facts, PersonSaid
 from policy.judging.rescuing import is_rescue, rescue_way
-from policy.judging.when_people import approvers, heeds, missing
+from policy.judging.when.conditions import said_of
+from policy.judging.when.when_people import approvers, heeds, missing
 from policy.profile.actions import Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.proof_rule import proof_tier

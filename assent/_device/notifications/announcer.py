@@ -14,8 +14,8 @@ from assent._device.notifications.conditions import Condition, Lasting
 from assent._device.notifications.deaths import Death
 from assent._device.notifications.settings import Destination, Source
 from assent._device.notifications.state import Announced, Message, Told
-from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.news_requests import APPROVAL_NEEDED, APPROVERS_NEEDED, News, NewsItem
+from cluster.admin.control.member_replies import MemberChange, MembersShown
+from cluster.admin.control.news_requests import APPROVAL_NEEDED, APPROVERS_NEEDED, News, NewsItem
 from cluster.errors import one_line
 
 __all__ = ["Announcer"]

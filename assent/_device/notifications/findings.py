@@ -12,8 +12,8 @@ from assent._device.monitoring.readings import Reading, Role
 from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.notifications.conditions import Condition, Witness
 from assent._device.notifications.state import Message
-from cluster.admin.channel_replies import ChannelHealth
-from cluster.admin.status_replies import Alarm, NodeStatus
+from cluster.admin.control.channel_replies import ChannelHealth
+from cluster.admin.control.status_replies import Alarm, NodeStatus
 from cluster.io.transport.connector import LinkState
 from cluster.signer.node.deciding.chain import UNREQUESTED_SPEND
 

@@ -25,15 +25,15 @@ from assent._device.notifications.presence import notifier_lock, state_file
 from assent._device.notifications.settings import DESKTOP, Destination, NotifyingDevice, destinations_of
 from assent._device.notifications.state import Announced, Message, read_state, store_state
 from assent.events import Progress
-from cluster.admin.member_requests import ListMembers
-from cluster.admin.news_requests import GetNews, News
-from cluster.admin.requests import Request
+from cluster.admin.control.member_requests import ListMembers
+from cluster.admin.control.news_requests import GetNews, News
+from cluster.admin.control.requests import Request
 from cluster.errors import ClusterError, StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
-from cluster.process.config import read_config
 from cluster.process.control_socket import control_call
+from cluster.process.settings.config import read_config
 
 __all__ = ["Notifier", "run_notifier"]
 

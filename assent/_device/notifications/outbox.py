@@ -18,7 +18,7 @@ from assent._device.notifications.state import Announced, Message
 from assent.events import Progress
 from cluster.admin.dates import local_date
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["Outbox", "send", "send_test"]
 

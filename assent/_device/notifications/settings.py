@@ -31,7 +31,7 @@ from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.state_store.config import quoted, wrong_at
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_role
+from cluster.process.settings.config import read_role
 from policy.profile.tree import Fields, Node, need_flag
 
 __all__ = [

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from assent._device.oracles.words import age, last_answer
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent.events import Event, Progress
-from cluster.admin.oracle_replies import OracleShown, OracleView, OwnOracle
-from cluster.admin.status_replies import NodeStatus
+from cluster.admin.control.oracle_replies import OracleShown, OracleView, OwnOracle
+from cluster.admin.control.status_replies import NodeStatus
 from cluster.errors import one_line
 from cluster.protocol.oracles.backends import sharing_a_backend
 

@@ -24,11 +24,11 @@ from cluster.io.storage.files import write_private
 from cluster.io.transport import check_endpoint
 from cluster.io.walletdb.backend_config import BackendConfig, CoreBackend
 from cluster.io.walletdb.backends import connect_backends
-from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.control_socket import control_call
 from cluster.process.hardening import MEMORY_BYTES, lock_memory, raise_descriptors
 from cluster.process.party import read_own_part, seal_seed
 from cluster.process.sandbox import deny_reading
+from cluster.process.settings.config import COMPANION_ROLES, read_config
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from curve import SecretScalar

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.oracle_replies import OracleShown
+from cluster.admin.control.oracle_replies import OracleShown
 from policy.profile.wording import elapsed
 
 __all__ = ["age", "last_answer"]

@@ -19,9 +19,9 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig
+from cluster.process.settings.config import read_config
+from cluster.process.settings.gateway_config import TEST_NETWORKS, GatewayConfig
 
 __all__ = [
     "GatewayState",

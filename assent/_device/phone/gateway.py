@@ -22,8 +22,8 @@ from cluster.features.phone.gateway.server import Tls
 from cluster.io.storage.datadir import DataDir
 from cluster.main.app_listener import app_listener
 from cluster.process.coordinator_watches import PhoneServices
-from cluster.process.gateway_config import TEST_NETWORKS, AppGateway, GatewayConfig, listening
 from cluster.process.party import Party
+from cluster.process.settings.gateway_config import TEST_NETWORKS, AppGateway, GatewayConfig, listening
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.roster_store import RosterStore

@@ -7,7 +7,7 @@ from dataclasses import replace
 from cluster.errors import ConfigError
 from cluster.features.pairing.protocol.gateway import APP_PAGE, GatewayLink
 from cluster.io.storage.datadir import DataDir
-from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig
+from cluster.process.settings.gateway_config import TEST_NETWORKS, GatewayConfig
 
 __all__ = ["code_of", "link_of", "links_of"]
 

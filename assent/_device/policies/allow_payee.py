@@ -16,9 +16,9 @@ from msgspec import Struct
 from assent._device.policies.policies import PolicyCompared, policy_for
 from assent.events import Event, Level, Progress
 from assent.node import Node, Signer
+from cluster.admin.control.pending import ChangeShown, PayeeProposed
+from cluster.admin.control.replies import ChangeTexts
 from cluster.admin.facts import no_policy
-from cluster.admin.pending import ChangeShown, PayeeProposed
-from cluster.admin.replies import ChangeTexts
 from cluster.errors import UsageError, one_line
 from cluster.io.settings.files import READERS, SettingsError, profile_of_text, profile_of_texts
 from cluster.io.settings.payees import has_payee, payee_lists, with_payee
@@ -30,7 +30,7 @@ from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
 from policy.profile.named_wallets import SPELLING, WALLET, NamedWallet
 from taproot import Network, offer_of
-from taproot.invoices import payee_text
+from taproot.lightning.invoices import payee_text
 from taproot.uri import is_link
 
 __all__ = [

@@ -9,7 +9,7 @@ from assent._device.policies.allow_payee import own_changes
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent.node import Node
-from cluster.admin.pending import ChangeShown
+from cluster.admin.control.pending import ChangeShown
 from cluster.protocol.wallets.channel_wallet import is_channel_scheme
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare

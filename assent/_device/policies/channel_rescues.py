@@ -22,7 +22,7 @@ from assent._device.policies.copied_rules import (
 from assent._device.policies.policies import change_waits
 from assent._device.policies.profile_files import profile_of
 from assent.node import Node, Signer
-from cluster.admin.pending import ChangeShown, Difference, PolicySet
+from cluster.admin.control.pending import ChangeShown, Difference, PolicySet
 from cluster.errors import ClusterError, StateError, one_line
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare

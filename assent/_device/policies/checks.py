@@ -11,9 +11,9 @@ from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent._device.problems import Problem, ProblemCode
 from assent.node import Node
-from cluster.admin.status_replies import Heads, NodeStatus
+from cluster.admin.control.status_replies import Heads, NodeStatus
 from cluster.errors import ClusterError, one_line
-from cluster.protocol.messages.holds import HoldKind
+from cluster.protocol.messages.changes.holds import HoldKind
 
 __all__ = ["policy_problems"]
 

@@ -7,7 +7,7 @@ from enum import StrEnum
 from itertools import zip_longest
 
 from assent._device.policies.profile_files import profile_of
-from cluster.features.channels.signer.carried_rules import (
+from cluster.features.channels.signer.setup.carried_rules import (
     BASE_NAME,
     approvers_of,
     needed_lists,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.admin.pending import Difference
+from cluster.admin.control.pending import Difference
 from cluster.errors import one_line
 
 __all__ = ["difference_lines"]

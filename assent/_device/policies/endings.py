@@ -11,20 +11,20 @@ from msgspec.structs import replace
 from assent._device.policies.profile_files import profiles_of, wall_ms
 from assent.events import Event, Level, Progress
 from assent.node import Node
-from cluster.admin.endings import EDITOR, titles
-from cluster.admin.pending import AmountsProposed, ChangeShown, PayeeProposed, RemovalProposed
+from cluster.admin.control.pending import AmountsProposed, ChangeShown, PayeeProposed, RemovalProposed
+from cluster.admin.policy.endings import EDITOR, titles
 from cluster.errors import ClusterError
 from cluster.process.party import Party, active_policies
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.payee_book import PayeeBook
 from cluster.protocol.board.payee_dossier import Dossier
-from cluster.protocol.messages.payees import PayeeState
+from cluster.protocol.messages.changes.payees import PayeeState
 from cluster.protocol.records.changes import ChangeEnded, ChangeListsProposed, ChangeProposed
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.payees import ProposalEnded
+from cluster.protocol.records.signer.payees import ProposalEnded
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.requests.changes.policy_changes import Terms
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.own_changes import carried_texts
 from cluster.signer.node.policies.payees.carried_permits import outlasts

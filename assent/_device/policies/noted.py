@@ -14,10 +14,10 @@ from cluster.errors import ClusterError
 from cluster.features.pairing.departures import Departure, Rules, departures, rules_in_notes
 from cluster.features.pairing.ready_policies import rebuilt, recognised
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.device_notes import DeviceNote
+from cluster.protocol.messages.changes.device_notes import DeviceNote
 from cluster.protocol.roster.device_notes import newest_notes
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.backup import BackupError

@@ -13,23 +13,23 @@ from assent._device.policies.differences import difference_lines
 from assent._device.policies.profile_files import profile_of, profiles_of, wall_ms
 from assent.events import Event, Level, Progress
 from assent.node import Node
+from cluster.admin.control.pending import ChangeShown, Difference, PolicySet
+from cluster.admin.control.reports import Simulated
+from cluster.admin.control.status_replies import PolicyShown
 from cluster.admin.end_words import end_lines
 from cluster.admin.facts import no_policy, no_wallet
-from cluster.admin.pending import ChangeShown, Difference, PolicySet
-from cluster.admin.reports import Simulated
-from cluster.admin.status_replies import PolicyShown
 from cluster.errors import ClusterError, StateError, Waiting, one_line
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend
-from cluster.process.config import read_config
 from cluster.process.party import Party, active_policies, opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.changes.holds import HoldKind
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.holds import HoldKind
-from cluster.protocol.records.holds import HoldSettled
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.signer.holds import HoldSettled
 from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.charter import Charter
 from cluster.signer.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
@@ -235,7 +235,7 @@ def _texts_at_running_node(node: Node, wallet: str) -> Texts | None:
 
 
 def _stored_policies(datadir: DataDir) -> list[PolicyShown]:
-    from cluster.admin.policies import stored_policy_facts
+    from cluster.admin.policy.policies import stored_policy_facts
 
     with opened(datadir, "node") as party:
         return [
@@ -260,7 +260,7 @@ def set_at_stopped_node(
     """
     # Imported late: most users of this module only read a policy.
     from assent._device.policies.endings import ended_at_stopped_node, warn_of_ends
-    from cluster.admin.policies import with_wallet_ids
+    from cluster.admin.policy.policies import with_wallet_ids
 
     with opened(datadir, "node") as party:
         texts = _with_active_ids(map(texts_of, active_policies(party).values()), texts)
@@ -332,7 +332,7 @@ def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Prof
 
 
 def _simulate_from_records(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
-    from cluster.admin.policy_tools import simulated
+    from cluster.admin.policy.policy_tools import simulated
     from cluster.main.loading_node import node_of, policy_judge
 
     with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:

@@ -7,13 +7,13 @@ import time
 from assent._device.policies.allow_payee import Payee
 from assent._device.policies.policies import policy_for, proposed
 from assent.node import Node, Signer
+from cluster.admin.control.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.admin.dates import local_date
-from cluster.admin.pending import AmountsProposed, PayeeProposed, RemovalProposed
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.board.payee_words import ASKS_LATER
 from cluster.protocol.inputs.proposed_payees import check_name
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 
 __all__ = [
     "check_removal",

@@ -11,13 +11,13 @@ from msgspec.structs import replace
 from assent._device.policies.profile_files import AddressLeftOut
 from assent.events import Progress, ignore
 from assent.node import Node, Signer
-from cluster.admin.pending import ChangeShown, DecisionResult
+from cluster.admin.control.pending import ChangeShown, DecisionResult
 from cluster.errors import StateError, one_line
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payee_files import payee_list, read_payees
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.requests.changed_destinations import ChangedDestinations
-from cluster.protocol.requests.destinations_shown import destination_lines
+from cluster.protocol.requests.changes.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.changes.destinations_shown import destination_lines
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from taproot import Network
 

@@ -20,7 +20,7 @@ from assent._device.policies.policies import (
 from assent._device.policies.profile_files import profile_of
 from assent.events import Event, Level, Progress
 from assent.node import Node, Signer
-from cluster.admin.pending import ChangeShown, PolicySet
+from cluster.admin.control.pending import ChangeShown, PolicySet
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
 from cluster.signer.judge.profiles import Texts

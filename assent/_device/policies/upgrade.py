@@ -32,7 +32,7 @@ from assent._device.policies.upgrade_words import edit_words
 from assent._device.policies.vacancies import roster_at
 from assent.events import Event, Progress
 from assent.node import Node, Signer
-from cluster.admin.pending import ChangeShown, Difference
+from cluster.admin.control.pending import ChangeShown, Difference
 from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.features.pairing.policy_upgrade import (
     Choices,
@@ -46,8 +46,8 @@ from cluster.io.presence import is_file
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_config
-from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
+from cluster.process.settings.config import read_config
+from cluster.protocol.requests.changes.policy_changes import impossible_consents, rule_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare

@@ -11,11 +11,11 @@ from pathlib import Path
 from assent._device.directory.locating import RETIRED, SUCCESSOR
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import NEXT_KEY, DataDir
-from cluster.process.config import read_config
 from cluster.process.coordinator_watches import OpenPhones
-from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
 from cluster.process.sandbox import deny_reading, deny_writing
+from cluster.process.settings.config import read_config
+from cluster.process.settings.gateway_config import GatewayConfig
 
 __all__ = ["hide_device_secrets", "phone_services"]
 

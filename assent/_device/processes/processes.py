@@ -18,8 +18,8 @@ from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config, read_role
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config, read_role
 
 __all__ = [
     "STOP_S",

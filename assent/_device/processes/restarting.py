@@ -8,8 +8,8 @@ from assent._device.processes.processes import in_background, stop_device
 from assent.events import Progress
 from assent.node import Node
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 
 __all__ = ["restart_device"]
 

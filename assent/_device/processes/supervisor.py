@@ -29,9 +29,9 @@ from assent._device.renewal.retiring import advance, is_client_due, is_renewing,
 from assent.events import Event, Progress
 from cluster.errors import AuthenticationError, ClusterError, StateError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_role
 from cluster.process.hardening import MEMORY_BYTES, lock_memory
 from cluster.process.party import unseal_seed
+from cluster.process.settings.config import read_role
 
 __all__ = ["DeviceExit", "run_device"]
 

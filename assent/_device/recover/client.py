@@ -26,12 +26,12 @@ from assent.events import Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import Read, import_records
 from cluster.errors import ConfigError, UsageError
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.members.copies import roster_records
 from cluster.protocol.members.history import History
+from cluster.protocol.records.client.own import ProgramsHeld
 from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.own import ProgramsHeld
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import Reachable
 from cluster.protocol.wallets.backup import BackupError, every_wallet

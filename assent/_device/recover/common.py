@@ -16,8 +16,8 @@ from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
 from cluster.process.party import public_file
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.copies import removed_error

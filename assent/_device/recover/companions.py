@@ -19,8 +19,8 @@ from cluster.errors import StateError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import COMPANION_ROLES, Config
 from cluster.process.party import own_identity_beside, seal_seed
+from cluster.process.settings.config import COMPANION_ROLES, Config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.history import History
 from cluster.protocol.roster.public_part import own_entry

@@ -21,11 +21,11 @@ from assent._device.recover.epochs import known_epochs
 from assent._device.recover.events import CoordinatorRestored
 from assent.events import Progress
 from cluster.io.transport import check_endpoint
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.members.copies import roster_records
 from cluster.protocol.members.history import History
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 
 __all__ = ["coordinator_records", "recover_coordinator"]

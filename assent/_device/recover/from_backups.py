@@ -56,7 +56,7 @@ from cluster.devices.taking import Read
 from cluster.features.pairing.restored_policies import note_records, notes_of, restorable
 from cluster.io.settings.user_files import read_user_file
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.members.effective import chain_of
 from cluster.protocol.members.history import History
 from cluster.protocol.members.targets import Target

@@ -44,16 +44,16 @@ from cluster.io.state_store.sealing import Sealer
 from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.protocol.keys.seed import Keys, Seed
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import UsedRecord, WalletRecord
 from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.members import Resumed, SettingsKept, Suspended
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.roster.public_part import PublicPart, own_entry
 from cluster.protocol.roster.roster import Roster, RosterError

@@ -16,7 +16,7 @@ from cluster.features.pairing.ready_policies import address_of, payee_names, rec
 from cluster.features.pairing.restored_policies import Restorable, policy_records
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.protocol.messages.device_notes import DeviceNote
+from cluster.protocol.messages.changes.device_notes import DeviceNote
 from cluster.protocol.records.log import NO_WALLET, Record
 from cluster.protocol.roster.roster import NodeEntry, Roster
 from cluster.signer.judge.noted_policy import noted_policy

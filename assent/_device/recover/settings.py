@@ -11,11 +11,11 @@ from cluster.admin.dates import local_date
 from cluster.errors import ClusterError, ConfigError, one_line
 from cluster.io.transport.own_address import is_elsewhere, is_own
 from cluster.io.walletdb.backend_config import backend_text
-from cluster.process.config import Config, parse_config
-from cluster.process.gateway_config import GatewayConfig, host_of, write_gateway
-from cluster.process.kept_configs import with_kept
+from cluster.process.settings.config import Config, parse_config
+from cluster.process.settings.gateway_config import GatewayConfig, host_of, write_gateway
+from cluster.process.settings.kept_configs import with_kept
 from cluster.process.state_mirror import where_of
-from cluster.protocol.messages.device_notes import Device, DeviceNote
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.node.recovery.kept_settings import Settings
 from policy.profile.units import DURATION

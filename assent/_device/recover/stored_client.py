@@ -27,8 +27,8 @@ from cluster.io.state_store.sealing import HEAD_ROLE
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process import state_mirror
-from cluster.process.config import Config, read_config, write_config
-from cluster.process.kept_configs import with_kept
+from cluster.process.settings.config import Config, read_config, write_config
+from cluster.process.settings.kept_configs import with_kept
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.kinds import NO_ID

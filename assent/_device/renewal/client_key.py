@@ -33,23 +33,23 @@ from cluster.features.pairing.protocol.admission.invitation import CoordinatorAd
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside, unseal_seed
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import ConnectionKeys, Seed
 from cluster.protocol.members.exchange import Offer, accept, everything
 from cluster.protocol.members.lanes import is_first_client, own_lane
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.closing import WITHDRAWN
 from cluster.protocol.messages.codec import header_of
+from cluster.protocol.messages.spending.closing import WITHDRAWN
+from cluster.protocol.records.client.own import BehindSign, ClientBehind, ClientSucceeded
+from cluster.protocol.records.client.payments import WebhooksRecord
+from cluster.protocol.records.client.tokens import TokenRevokedRecord
 from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import LaneRecord
-from cluster.protocol.records.own import BehindSign, ClientBehind, ClientSucceeded
-from cluster.protocol.records.payments import WebhooksRecord
 from cluster.protocol.records.table import note, read
-from cluster.protocol.records.tokens import TokenRevokedRecord
 
 __all__ = [
     "admitting_roster_store",

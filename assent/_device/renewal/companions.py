@@ -12,9 +12,9 @@ from assent._device.directory.datadir import make_part
 from assent._device.renewal.client_plan import plan_seed, read_plan
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private, write_public
-from cluster.process.config import COMPANION_ROLES
 from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside, public_file, seal_seed, unseal_seed
+from cluster.process.settings.config import COMPANION_ROLES
 from cluster.protocol.keys.sealed import cost_of
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.device_members import beside

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import Identity
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.grants import GrantBody, id_of_grant, sign_grant

@@ -20,9 +20,8 @@ from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.log import Body, Record
-from cluster.protocol.records.loop_outs import LoopOutRecord
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.loop_outs import LoopOutRecord
+from cluster.protocol.records.client.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     Origin,
@@ -30,6 +29,7 @@ from cluster.protocol.records.payments import (
     PaymentOutput,
     PaymentRecord,
 )
+from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import parse_request

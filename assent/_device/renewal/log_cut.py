@@ -27,10 +27,8 @@ from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.exchange import Offer, accept, everything
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.records.journal import AddressRecord
-from cluster.protocol.records.log import Body, Head, Record
-from cluster.protocol.records.own import DevicesAllowed
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.own import DevicesAllowed
+from cluster.protocol.records.client.payments import (
     AttemptRecord,
     ChannelRequestRecord,
     Origin,
@@ -38,6 +36,8 @@ from cluster.protocol.records.payments import (
     QueuedRecord,
     StopRecord,
 )
+from cluster.protocol.records.journal import AddressRecord
+from cluster.protocol.records.log import Body, Head, Record
 from cluster.protocol.records.table import note, read
 from policy.profile.wording import sats, shown
 

@@ -30,9 +30,9 @@ from cluster.io.storage.archive import Archive
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, write_private
 from cluster.main.loading_node import node_of, policy_judge
-from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_identity_beside, unseal_seed
+from cluster.process.settings.config import read_config, write_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.copies import roster_records
 from cluster.protocol.members.device_members import beside

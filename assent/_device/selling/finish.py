@@ -35,9 +35,9 @@ from assent._device.selling.plan import channel_charter, check_proposal, fills_o
 from assent._device.settings.node_settings import save_settings, use_settings
 from assent.events import Event, Progress, ignore
 from assent.node import Node, Signer
-from cluster.admin.channel_requests import MemberNeeds
-from cluster.admin.member_replies import MemberChange
-from cluster.admin.pending import WalletProposed
+from cluster.admin.control.channel_requests import MemberNeeds
+from cluster.admin.control.member_replies import MemberChange
+from cluster.admin.control.pending import WalletProposed
 from cluster.errors import ClusterError, Refused, Waiting
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy
 from cluster.features.pairing.protocol.invitation import Invitation
@@ -45,7 +45,7 @@ from cluster.features.pairing.protocol.keygen import Keygen, patience_ms
 from cluster.features.pairing.protocol.plan import CHANNEL_WALLET, CheckedPlan
 from cluster.features.pairing.protocol.set_ups import SELLER
 from cluster.io.transport.own_address import address_towards, is_own
-from cluster.process.config import Config, read_config
+from cluster.process.settings.config import Config, read_config
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Seller", "Terms", "approve_channel_wallet", "finish_selling"]

@@ -9,9 +9,9 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from assent._client.channels.setup import choose_threshold
-from cluster.admin.channel_requests import MemberNeeds
-from cluster.admin.pending import WalletProposed
+from assent._client.channels.opening.setup import choose_threshold
+from cluster.admin.control.channel_requests import MemberNeeds
+from cluster.admin.control.pending import WalletProposed
 from cluster.errors import Misbehaviour
 from cluster.features.pairing.protocol.admission.messages import SeatKeys
 from cluster.features.pairing.protocol.admission.vacancies import Vacancy

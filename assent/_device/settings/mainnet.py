@@ -7,8 +7,8 @@ from collections.abc import Callable
 from cluster.features.pairing.protocol.mainnet import check_acknowledgement
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import COMPANION_ROLES, read_config
-from cluster.process.config_edit import store_allow_mainnet
+from cluster.process.settings.config import COMPANION_ROLES, read_config
+from cluster.process.settings.config_edit import store_allow_mainnet
 
 __all__ = ["acknowledge_mainnet", "device_parties"]
 

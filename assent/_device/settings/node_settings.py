@@ -5,10 +5,10 @@ from __future__ import annotations
 from assent.node import Node, Signer
 from cluster.errors import ConfigError, StateError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config, read_config
-from cluster.process.config_edit import store_chain, store_member_listen
 from cluster.process.live_settings import settings_digest
 from cluster.process.party import opened
+from cluster.process.settings.config import Config, read_config
+from cluster.process.settings.config_edit import store_chain, store_member_listen
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.table import read

@@ -5,8 +5,8 @@ from __future__ import annotations
 from cluster.errors import ConfigError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import ElectrumBackend
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_chain
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_chain
 
 __all__ = ["use_private_chain"]
 

@@ -35,8 +35,8 @@ from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.state_store.config import quoted
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 
 __all__ = [
     "PUBLIC_STOPPED",

@@ -30,12 +30,12 @@ from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.protocol import VersionConflict
 from cluster.io.state_store.reading import read_chain
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import DEVICE_LOCK_TIMEOUT_S, opened, read_own_part
+from cluster.process.settings.config import read_config
 from cluster.process.state_mirror import where_of
 from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.client.writers import NO_TERM
 from cluster.protocol.records.log import Head
-from cluster.protocol.records.writers import NO_TERM
 
 __all__ = ["ClientStore", "Unsettled", "need_client", "unsettled_acts", "warn_if_left"]
 

@@ -16,10 +16,10 @@ from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, S
 from cluster.io.state_store.protocol import StateStore
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.client.writers import FormerStore
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.writers import FormerStore
 
 __all__ = [
     "check_client_login",

@@ -15,7 +15,7 @@ from cluster.io.state_store.findings import Seen, StoreFault
 from cluster.io.state_store.reading import look
 from cluster.io.storage.datadir import DataDir
 from cluster.process import state_mirror
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.records.log import Head
 

@@ -34,9 +34,9 @@ from cluster.io.state_store.config import StoreLocation
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file, write_private
-from cluster.process.config import Config, parse_config, read_config, write_config
-from cluster.process.config_edit import with_key
 from cluster.process.party import own_identity_beside, public_file, seal_seed
+from cluster.process.settings.config import Config, parse_config, read_config, write_config
+from cluster.process.settings.config_edit import with_key
 from cluster.protocol.keys.sealed import KdfCost
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Head

@@ -26,8 +26,8 @@ from cluster.io.state_store.reading import look
 from cluster.io.state_store.renewing import renew
 from cluster.io.state_store.writing import Writer
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import Party, opened, read_own_part
+from cluster.process.settings.config import read_config
 from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import Head

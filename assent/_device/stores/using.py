@@ -33,10 +33,10 @@ from cluster.io.state_store.protocol import FIRST_VERSION, KeyValue, KeyVersion,
 from cluster.io.state_store.reading import look
 from cluster.io.storage.datadir import DataDir
 from cluster.process import state_mirror
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_state_store
 from cluster.process.live_settings import store_digest
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_state_store
 from cluster.protocol.keys.seed import Keys, Seed
 
 __all__ = ["StoreInUse", "renew_stores", "stores_of", "use_on_device"]

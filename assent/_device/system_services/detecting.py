@@ -8,8 +8,8 @@ from pathlib import Path
 
 from assent._device.processes.processes import parties_of
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 
 __all__ = ["is_run_by_systemd"]
 

@@ -24,8 +24,8 @@ from cluster.errors import StateError, UsageError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import create_private, environment_path, read_file, write_public
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 
 __all__ = [
     "RENEW_SERVICE",

@@ -18,8 +18,8 @@ from assent._device.renewal.retiring import is_renewing
 from cluster.io.state_store.config import DirectoryLocation, PostgresLocation, VssLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import CoreBackend
-from cluster.process.config import Config, read_config
 from cluster.process.party import read_own_part
+from cluster.process.settings.config import Config, read_config
 
 __all__ = ["Needs", "device_needs", "metrics_needs"]
 

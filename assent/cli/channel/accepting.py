@@ -10,15 +10,19 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
-from assent._client.channels.accepting import Accepting, accept_channels, parse_invitation, stop_accepting
-from assent._client.channels.awaiting import await_channel
 from assent._client.channels.host_link import host_link
+from assent._client.channels.opening.accepting import (
+    Accepting,
+    accept_channels,
+    parse_invitation,
+    stop_accepting,
+)
+from assent._client.channels.opening.awaiting import await_channel
+from assent._client.channels.opening.savings import Savings, savings_of
+from assent._client.channels.opening.topping_up import top_up
 from assent._client.channels.peers import Peer, parse_peer
-from assent._client.channels.savings import Savings, savings_of
-from assent._client.channels.topping_up import top_up
 from assent._client.coordinator import require_coordinator
 from assent._client.parsing.values import duration_s
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.funding import MOVE_WAIT_S
 from assent.cli.channel.options import (
     LIMITS,
@@ -30,9 +34,10 @@ from assent.cli.channel.options import (
     wallet_option,
 )
 from assent.cli.channel.views import channel_lines
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import has_person
 from assent.cli.money.options import fee_of, fee_options
 from assent.cli.money.paying import is_started_by_hand, unlockable
-from assent.cli.owner import has_person
 from assent.events import Level
 from chain.connector import is_local, is_onion
 from cluster.errors import ChainError, Refused, UsageError

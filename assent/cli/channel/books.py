@@ -6,7 +6,10 @@ from pathlib import Path
 
 import click
 
-from assent._client.channels.books import (
+from assent._client.channels.dealing.files import check_disk, finish, unfinished_book
+from assent._client.channels.dealing.sizes import BookSize
+from assent._client.channels.listing import BookInfo, book_info
+from assent._client.channels.opening.books import (
     allowed_bits,
     check_can_deal,
     check_not_lost,
@@ -17,11 +20,7 @@ from assent._client.channels.books import (
     upload_book,
     verified_book,
 )
-from assent._client.channels.dealing.files import check_disk, finish, unfinished_book
-from assent._client.channels.dealing.sizes import BookSize
-from assent._client.channels.listing import BookInfo, book_info
-from assent._client.channels.mainnet import check_book, check_dealer
-from assent.cli.call import Call, common, passphrase_options
+from assent._client.channels.opening.mainnet import check_book, check_dealer
 from assent.cli.channel.options import (
     LIMITS,
     bits_option,
@@ -31,11 +30,12 @@ from assent.cli.channel.options import (
     payments_option,
     wallet_option,
 )
+from assent.cli.common.call import Call, common, passphrase_options
 from cluster.errors import Refused, StateError, UsageError
+from cluster.features.channels.protocol.clients.requests import MAX_BOOKS
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.requests import MAX_BOOKS
 from cluster.io.presence import exists, is_dir, is_symlink
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from lightning.book import MAX_BITS
 from policy.profile.channels import BOOK_BITS
 

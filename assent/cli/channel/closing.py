@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import click
 
-from assent._client.channels.closing import Closing, close_channel
+from assent._client.channels.closing.closing import Closing, close_channel
 from assent._client.parsing.values import duration_s
 from assent._device.channels.exit import own_channel
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, wallet_option
 from assent.cli.channel.views import print_channel
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import confirm, owner_signer
 from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import paying
-from assent.cli.owner import confirm, owner_signer
 from assent.node import Node
 from cluster.errors import UsageError
-from cluster.features.channels.protocol.requests import FORCE_RISK
-from cluster.process.config import read_config
+from cluster.features.channels.protocol.clients.requests import FORCE_RISK
+from cluster.process.settings.config import read_config
 from policy.profile.wording import sats
 
 __all__ = ["close"]

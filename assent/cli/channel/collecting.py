@@ -8,19 +8,19 @@ from functools import partial
 
 import click
 
-from assent._client.channels.collected import Collected
+from assent._client.channels.closing.collected import Collected
 from assent._client.channels.collecting import Collecting, Way
 from assent._client.channels.collecting import collect as collect_earnings
 from assent._client.parsing.values import duration_s
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, backup_advice, known_channel_wallet, wallet_option
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.one_passphrase import OnePassphrase
+from assent.cli.common.output import Output
+from assent.cli.common.owner import has_person
 from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import approving_here, is_started_by_hand, paying, unpaid_on_usage_error
-from assent.cli.one_passphrase import OnePassphrase
-from assent.cli.output import Output
-from assent.cli.owner import has_person
 from cluster.errors import UsageError
-from cluster.protocol.requests.channel_results import Channel, short_id
+from cluster.protocol.requests.service.channel_results import Channel, short_id
 from policy.profile.wording import sats
 
 __all__ = ["collect"]

@@ -12,15 +12,14 @@ import click
 from click.core import ParameterSource
 
 from assent._client.channels.dealing.sizes import BookSize
-from assent._client.channels.funding import load
-from assent._client.channels.opening import Opening
+from assent._client.channels.opening.funding import load
+from assent._client.channels.opening.opening import Opening
+from assent._client.channels.opening.savings import Savings, savings_of
 from assent._client.channels.peers import Peer
-from assent._client.channels.savings import Savings, savings_of
 from assent._client.parsing.values import duration_s
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.fees import Fee
 from assent._client.payments.repeats.repeats import was_broadcast
-from assent.cli.call import Call
 from assent.cli.channel.options import (
     LIMITS,
     backup_advice,
@@ -30,9 +29,10 @@ from assent.cli.channel.options import (
     payments_option,
     wallet_option,
 )
+from assent.cli.common.call import Call
+from assent.cli.common.prompts import confirmed_by_user
 from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import is_started_by_hand, paying, unpaid_on_usage_error
-from assent.cli.prompts import confirmed_by_user
 
 __all__ = ["MOVE_WAIT_S", "FundingOptions", "funding", "funding_options"]
 

@@ -9,12 +9,12 @@ from msgspec import json
 
 from assent._client.channels.route_hints import parse_hint, route_hint, use_route_hint
 from assent._client.coordinator import require_coordinator
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, wallet_option
-from assent.cli.client import as_client
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import as_client
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.protocol.requests.channel_results import RouteHint, short_id
+from cluster.protocol.requests.service.channel_results import RouteHint, short_id
 
 __all__ = ["hint", "use_hint"]
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import click
 
 from assent._device.channels.member_listening import DEFAULT_PORT, with_listener
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS
-from assent.cli.node_settings import apply_settings, now_option
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.node_settings import apply_settings, now_option
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.process.config import read_config
 from cluster.process.live_settings import bind_of
+from cluster.process.settings.config import read_config
 
 __all__ = ["listen"]
 

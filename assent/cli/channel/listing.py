@@ -5,12 +5,12 @@ from __future__ import annotations
 import click
 
 from assent._client.channels.listing import ChannelList, find_channel
-from assent._client.channels.showing import list_channels, list_through_service
+from assent._client.channels.status.showing import list_channels, list_through_service
 from assent._client.coordinator import require_coordinator
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, wallet_option
 from assent.cli.channel.views import print_channel, print_list
-from assent.cli.client import as_client, client_datadir
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import as_client, client_datadir
 
 __all__ = ["listed", "show"]
 

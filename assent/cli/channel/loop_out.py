@@ -11,13 +11,13 @@ from assent._client.parsing.values import duration_s
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.waiting import has_service
 from assent._client.payments.order import Order
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, known_channel_wallet, wallet_option
+from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.money.options import yes_option
 from assent.cli.money.paying import unlockable
 from cluster.errors import ClusterError, UsageError
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from policy.profile.wording import sats
 
 __all__ = ["loop_out", "loop_outs"]

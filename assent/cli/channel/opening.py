@@ -6,18 +6,18 @@ from dataclasses import replace
 
 import click
 
-from assent._client.channels.opening import open_channel
+from assent._client.channels.opening.opening import open_channel
 from assent._client.channels.peers import parse_peer
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.funding import FundingOptions, funding, funding_options
 from assent.cli.channel.options import (
     LIMITS,
     backup_advice,
 )
 from assent.cli.channel.views import print_channel
+from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.money.paying import unpaid_on_usage_error
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 
 __all__ = ["open_command"]
 

@@ -15,8 +15,8 @@ from assent._client.coordinator import require_coordinator
 from assent._client.datadir.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet
-from assent.cli.call import Call
-from assent.cli.client import as_client, client_datadir
+from assent.cli.common.call import Call
+from assent.cli.common.client import as_client, client_datadir
 from cluster.errors import UsageError
 from cluster.process.party import opened
 from cluster.protocol.wallets.channel_wallet import TRUSTED

@@ -6,18 +6,18 @@ from collections.abc import Iterator
 
 import click
 
-from assent._client.channels.new_host import HostInfo, change_host, repair_host
+from assent._client.channels.closing.new_host import HostInfo, change_host, repair_host
+from assent._client.channels.closing.recovering import recover_channels, set_address
 from assent._client.channels.peers import parse_address
-from assent._client.channels.recovering import recover_channels, set_address
 from assent._client.parsing.values import duration_s
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, linked, wallet_option
-from assent.cli.client import as_client
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import as_client
+from assent.cli.common.owner import confirm, owner_signer
 from assent.cli.money.options import yes_option
-from assent.cli.owner import confirm, owner_signer
 from assent.node import Node
 from cluster.errors import UsageError, one_line
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["address", "host", "recover"]
 

@@ -6,13 +6,13 @@ import click
 
 from assent._client.channels.renewal.renewing import Renewal, Renewed, cancel_renewal, renew_channel
 from assent._client.payments.commands.command import PaymentCommand
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.funding import FundingOptions, funding, funding_options
 from assent.cli.channel.options import LIMITS, backup_advice, id_argument
+from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.money.paying import unpaid_on_usage_error
 from cluster.errors import UsageError, Waiting
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.requests.channel_results import ChannelPhase, short_id
+from cluster.protocol.requests.service.channel_results import ChannelPhase, short_id
 from policy.profile.wording import sats
 
 __all__ = ["renew"]

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import click
 
-from assent._client.channels.history_setting import history_ms, keep_history_for
+from assent._client.channels.accounting.history_setting import history_ms, keep_history_for
 from assent._client.channels.host_link import host_of
 from assent._client.channels.host_reliance import check_new_wallet
 from assent._client.channels.listing import dealing_key
-from assent._client.channels.setup import Wishes, make_channel_wallet, plan_channel_wallet
+from assent._client.channels.opening.setup import Wishes, make_channel_wallet, plan_channel_wallet
 from assent._client.new_wallets.keygen import check_wallet_name, repeated_or_new
 from assent._client.parsing.values import duration_s
-from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS
-from assent.cli.client import as_client
-from assent.cli.keygen import print_fingerprint, print_proposal
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import as_client
+from assent.cli.common.output import Output
+from assent.cli.common.unreviewed import acknowledge_channels
 from assent.cli.member.options import channels_unreviewed_option
-from assent.cli.output import Output
-from assent.cli.unreviewed import acknowledge_channels
+from assent.cli.wallet.keygen import print_fingerprint, print_proposal
 from cluster.features.channels.protocol.group import group_of
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.channel_shape import quorum_words
 from cluster.protocol.wallets.wallet import Wallet

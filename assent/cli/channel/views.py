@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from assent._client.channels.events import blocks_words
 from assent._client.channels.listing import ChannelList
 from assent._client.channels.warnings import exact_amount
-from assent.cli.output import Output
-from cluster.protocol.requests.channel_results import (
+from assent.cli.common.output import Output
+from cluster.protocol.requests.service.channel_results import (
     Channel,
     ChannelCondition,
     ChannelEnding,

@@ -22,7 +22,7 @@ from assent._device.inbox.at_approver import (
 )
 from assent._device.inbox.found import Found
 from assent._device.members.voters import ApproverVoter
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.entry_rows import payee_text, to_answer
 from assent.cli.inbox.proofs import confirm_proof
 from assent.cli.inbox.reply import Reply
@@ -36,10 +36,10 @@ from assent.cli.inbox.rows import (
 from assent.cli.people import answer_request, as_person, request_facts, request_text
 from assent.cli.request_rows import print_addresses
 from assent.events import Level
-from cluster.admin.member_replies import MemberChange
-from cluster.admin.pending import PayeeProposed
-from cluster.devices.person_changes import ChangeView
-from cluster.devices.person_requests import RequestView
+from cluster.admin.control.member_replies import MemberChange
+from cluster.admin.control.pending import PayeeProposed
+from cluster.devices.approver.person_changes import ChangeView
+from cluster.devices.approver.person_requests import RequestView
 from cluster.errors import UsageError
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.roster.roster import Roster

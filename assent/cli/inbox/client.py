@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.payments.results.results import PaymentInfo
 from assent._device.inbox.at_client import inbox_at_client, no_vote
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import NOTHING_WAITS
 from assent.cli.member.screens import change_text

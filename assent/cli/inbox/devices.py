@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.inbox.reply import Reply
 from assent.node import Node
 from cluster.errors import UsageError
 from cluster.io.storage.peeking import has_read_bundles
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["answer", "device_kind", "show"]
 

@@ -11,18 +11,18 @@ from assent._device.approving.approvals import find_matter
 from assent._device.channels.member_backup import GIVEN_UP, back_up_when_made
 from assent._device.inbox.found import Found
 from assent._device.settings.node_settings import use_settings
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.output import words_table
+from assent.cli.common.owner import owner_signer
+from assent.cli.common.unreviewed import acknowledge_channels
 from assent.cli.inbox.member_questions import MemberQuestions
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows
-from assent.cli.output import words_table
-from assent.cli.owner import owner_signer
-from assent.cli.unreviewed import acknowledge_channels
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.pending import CopyAwaited, WalletProposed
+from cluster.admin.control.pending import CopyAwaited, WalletProposed
 from cluster.errors import StateError, UsageError, one_line
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.channel_wallet import channel_spec

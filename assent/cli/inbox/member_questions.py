@@ -11,17 +11,17 @@ import click
 
 from assent._device.channels.member_backup import backup_path
 from assent._device.channels.member_listening import DEFAULT_PORT, with_listener
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.inbox.member_options import MemberOptions
 from assent.events import Level
-from cluster.admin.channel_requests import MemberNeeds
+from cluster.admin.control.channel_requests import MemberNeeds
 from cluster.errors import ClusterError, Refused, UsageError, one_line
 from cluster.features.channels.protocol.terms import cap_of, checked_terms, dealer_of, peers_of
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.own_address import own_address
 from cluster.io.walletdb.backend_config import backend_text
-from cluster.process.config import Config, read_config
 from cluster.process.live_settings import bind_of, check_port
+from cluster.process.settings.config import Config, read_config
 from cluster.protocol.wallets.channel_wallet import channel_quorum, channel_spec
 from cluster.protocol.wallets.charter import Charter
 from taproot import Network

@@ -10,12 +10,12 @@ from assent._client.members.news import member_news, members_if_known
 from assent._device.approving.approvals import approve_matter, check_approval, text_to_sign
 from assent._device.inbox.at_node import find_at_node, inbox_at_node, is_blocked, waiting_parts
 from assent._device.inbox.found import Found
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import owner_signer
+from assent.cli.common.prompts import after_approval
 from assent.cli.entry_rows import print_decision
 from assent.cli.inbox.reply import Reply
 from assent.cli.inbox.rows import matter_rows, print_inbox
-from assent.cli.owner import owner_signer
-from assent.cli.prompts import after_approval
 from assent.cli.request_rows import (
     AFTER_PROOF,
     after_rejection,
@@ -27,8 +27,8 @@ from assent.cli.request_rows import (
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.confirmations import confirmations_text
-from cluster.admin.member_replies import MemberChange
-from cluster.admin.pending import (
+from cluster.admin.control.member_replies import MemberChange
+from cluster.admin.control.pending import (
     Approvals,
     ChangeShown,
     CopyAwaited,
@@ -67,7 +67,7 @@ def answer(call: Call, reply: Reply) -> None:
             return
     reply.member.require_none()
     if isinstance(found.entry, PayeeProposed):
-        from cluster.admin.late_replies import require_open
+        from cluster.admin.policy.late_replies import require_open
 
         require_open(found.entry, consent=reply.approves)
     if isinstance(found.entry, MemberChange):
@@ -199,7 +199,7 @@ def _refuse(call: Call, node: Node, matter: Matter) -> None:
 
 def _acknowledge(call: Call, wallet: WalletProposed, *, is_given: bool) -> bool:
     # Imported late: approving a payment needs none of it.
-    from assent.cli.unreviewed import acknowledge_channels
+    from assent.cli.common.unreviewed import acknowledge_channels
     from cluster.protocol.messages.codec import decode
     from cluster.protocol.wallets.charter import Charter
 

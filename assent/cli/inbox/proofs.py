@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 import click
 
 from assent._device.approving.approvals import check_expected_text
-from assent.cli.prompts import confirmed_by_user
-from cluster.admin.proof_shown import proof_summary
+from assent.cli.common.prompts import confirmed_by_user
+from cluster.admin.signing.proof_shown import proof_summary
 from cluster.errors import Refused
 from cluster.protocol.requests.match_words import request_words
 
 if TYPE_CHECKING:
-    from assent.cli.call import Call
+    from assent.cli.common.call import Call
     from assent.cli.inbox.reply import Reply
-    from cluster.admin.pending import ProofShown
+    from cluster.admin.control.pending import ProofShown
 
 __all__ = ["confirm_proof"]
 

@@ -10,9 +10,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from assent._device.approving.approvals import check_expected_text
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.prompts import confirmed_by_user
 from assent.cli.inbox.member_options import MemberOptions
-from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused, UsageError
 
 if TYPE_CHECKING:

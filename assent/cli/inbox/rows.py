@@ -6,14 +6,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from assent._client.signing.awaited_words import awaited_line, carry_advice, still_condition, still_text
 from assent._device.inbox.at_node import NodeInbox
+from assent.cli.common.output import Output, words_table
 from assent.cli.entry_rows import payee_entry, to_answer
-from assent.cli.output import Output, words_table
 from assent.cli.policy.shown import change_shown
 from assent.cli.request_rows import people_in, print_addresses, request_rows
 from assent.events import Level
-from cluster.admin.dates import local_date
-from cluster.admin.member_replies import MemberChange
-from cluster.admin.pending import (
+from cluster.admin.control.member_replies import MemberChange
+from cluster.admin.control.pending import (
     Approvals,
     ChangeShown,
     Matter,
@@ -22,6 +21,7 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
+from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from policy.profile.wording import sats
 
@@ -73,7 +73,7 @@ def other_request(
     request_id: str, asked: ProofShown | int, approvals: Approvals | None, expires_at_ms: int
 ) -> str:
     """Return the short form of a request that waits for others. `asked` is a proof, or the sats that it pays."""
-    from cluster.admin.proof_shown import proof_summary  # imported late: few requests are proofs
+    from cluster.admin.signing.proof_shown import proof_summary  # imported late: few requests are proofs
 
     if isinstance(asked, ProofShown):
         what = proof_summary(asked)

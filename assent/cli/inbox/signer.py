@@ -10,7 +10,8 @@ from assent._device.airgap.answering import BundleResult, answer_bundle
 from assent._device.airgap.signer import open_signer
 from assent._device.approving.approvals import text_to_sign
 from assent._device.inbox.at_signer import SignerInbox
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.output import Output
 from assent.cli.drive.removable_media import check_folder
 from assent.cli.entry_rows import to_answer, to_stop
 from assent.cli.inbox.reply import Reply
@@ -19,11 +20,10 @@ from assent.cli.member.screens import change_text
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.signing import check_not_refused, give_answer
 from assent.cli.offline.transfer import Giving, Taking, take
-from assent.cli.output import Output
 from assent.cli.request_rows import origin_row, spend_rows_of, with_levels
 from assent.events import Level
+from cluster.admin.control.pending import RequestShown, WalletProposed
 from cluster.admin.dates import local_date
-from cluster.admin.pending import RequestShown, WalletProposed
 from cluster.errors import ClusterError, Refused, UsageError, one_line
 from cluster.features.airgap.device.attend import RunOptions
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap

@@ -10,7 +10,7 @@ from contextlib import suppress
 import click
 
 from assent._client.datadir.records import wallets_of_client
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.refused_here import WITHDRAWN_BY_REFUSAL, plan_withdrawal
 from assent._client.payments.driving.waiting import has_service
@@ -20,14 +20,14 @@ from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.reading import fetch_payments
 from assent._client.session import ClientSession
 from assent._client.syncing.state import open_wallet
-from assent.cli.call import Call
-from assent.cli.channel_wallets import wallet_with_payment
-from assent.cli.client import client_datadir, terminal_keys
+from assent.cli.common.call import Call
+from assent.cli.common.channel_wallets import wallet_with_payment
+from assent.cli.common.client import client_datadir, terminal_keys
 from assent.cli.money.options import is_relayed
 from assent.cli.money.paying import is_started_by_hand
 from assent.cli.money.results import late_signature_text
 from assent.events import Level, ignore
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.process.party import opened
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from assent._device.joining.finish import PairedWallet
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.joining.screen import show_wallet
 from assent.events import Level
 

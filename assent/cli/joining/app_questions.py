@@ -5,11 +5,11 @@ from __future__ import annotations
 import click
 
 from assent._device.phone.checks.this_machine import free_port
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.io.transport.own_address import is_elsewhere, is_own, own_address
-from cluster.process.gateway_config import (
+from cluster.process.settings.gateway_config import (
     APP_PORT,
     AppGateway,
     GatewayConfig,

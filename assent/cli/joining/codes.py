@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.joining.screen import code_lines
 from assent.cli.joining.terminal_owner import ask_for_code
 from cluster.features.pairing.protocol.admission.steps import Compare

@@ -9,23 +9,23 @@ from assent._device.members.entering import Applicant, EnterOptions, applicant_a
 from assent._device.members.sent_policies import policy_lines, profile_in
 from assent._device.newcomers.pending import require_member
 from assent._device.policies.ready import built_in_policy_texts
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.output import Output, words_table
+from assent.cli.common.unreviewed import acknowledge
 from assent.cli.joining.codes import TerminalCodes
 from assent.cli.joining.screen import custom_policy_lines, ready_policy_lines
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.notify import offer_notifications
-from assent.cli.output import Output, words_table
-from assent.cli.unreviewed import acknowledge
 from assent.events import Level
-from cluster.admin.node_changes import node_change
+from cluster.admin.members.node_changes import node_change
 from cluster.errors import Refused, Waiting, one_line
 from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
 from cluster.features.pairing.protocol.admission.plan import NodePlan
 from cluster.features.pairing.protocol.admission.policies import StartingPolicy
 from cluster.features.pairing.ready_policies import recognised
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.holders import epoch_after, targets_of
 from cluster.protocol.members.roster_store import RosterStore

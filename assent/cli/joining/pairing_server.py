@@ -9,7 +9,7 @@ import sys
 import click
 
 from assent._device.joining.server import serve_pairing
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
 
 __all__ = ["wait_for_devices"]
 

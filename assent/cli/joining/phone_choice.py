@@ -12,16 +12,16 @@ from assent._device.phone.access import GatewayState, gateway_state, stored_gate
 from assent._device.phone.checks.connecting import RESTART
 from assent._device.processes.restarting import restart_device
 from assent._device.system_services.installing import RENEW_SERVICE, is_installed
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.joining import phone_setup
 from assent.cli.joining.app_questions import ask_for_app
 from cluster.errors import StateError
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_gateway
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_gateway
+from cluster.process.settings.gateway_config import GatewayConfig
 
 __all__ = ["choose_app", "gateway_for_newcomer"]
 

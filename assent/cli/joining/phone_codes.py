@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.io.state_store.config import is_loopback
-from cluster.process.gateway_config import host_of
+from cluster.process.settings.gateway_config import host_of
 from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["code_block", "how_to_use", "is_local"]

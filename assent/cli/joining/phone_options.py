@@ -14,9 +14,9 @@ from typing import Any
 import click
 
 from assent._device.phone.page_files import page_folder
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from cluster.errors import UsageError
-from cluster.process.gateway_config import (
+from cluster.process.settings.gateway_config import (
     APP_PORT,
     TEST_NETWORKS,
     AppGateway,

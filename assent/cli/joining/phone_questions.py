@@ -14,12 +14,12 @@ import click
 from assent._device.phone.access import GatewayState
 from assent._device.phone.checks.this_machine import free_port, tailscale_name
 from assent._device.phone.page_files import page_folder
+from assent.cli.common.output import Output
 from assent.cli.joining.app_questions import ask_for_app
-from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.features.phone.gateway.server import Tls
-from cluster.process.gateway_config import (
+from cluster.process.settings.gateway_config import (
     TEST_NETWORKS,
     GatewayConfig,
     check_page,

@@ -8,15 +8,15 @@ import click
 
 from assent._device.phone.access import GatewayState, gateway_state, is_first_coordinator
 from assent._device.phone.checks.running import Check, run_checks
+from assent.cli.common.output import Output
 from assent.cli.joining.phone_questions import Questions
-from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import Refused, StateError
 from cluster.io.state_store.config import is_loopback
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_gateway
-from cluster.process.gateway_config import GatewayConfig, host_of
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_gateway
+from cluster.process.settings.gateway_config import GatewayConfig, host_of
 
 __all__ = [
     "ask_and_test",

@@ -13,9 +13,9 @@ from itertools import zip_longest
 from assent._device.checks.checklist import ChecklistItem, checklist
 from assent._device.joining.finish import PairedWallet
 from assent._device.joining.owner import Invite, PlanReview
+from assent.cli.common.output import Output
+from assent.cli.common.terminal import btc_and_sat
 from assent.cli.joining.phone_codes import code_block, how_to_use, is_local
-from assent.cli.output import Output
-from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import one_line
 from cluster.features.pairing.protocol.admission import steps
@@ -27,9 +27,9 @@ from cluster.features.pairing.protocol.summary import policy_words
 from cluster.features.pairing.protocol.tiers import tiers_in
 from cluster.features.pairing.ready_policies import Ready
 from cluster.io.settings.files import profile_of_texts
-from cluster.process.gateway_config import host_of
-from cluster.protocol.requests.changed_destinations import ChangedDestinations
-from cluster.protocol.requests.destinations_shown import destination_lines
+from cluster.process.settings.gateway_config import host_of
+from cluster.protocol.requests.changes.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.changes.destinations_shown import destination_lines
 from cluster.protocol.wallets.backup_paper import qr_text
 from cluster.signer.judge.profiles import Texts
 from policy.explaining.prose import explain_profile

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from assent._device.members.receivers import what_it_learns
 from assent._device.selling.plan import channel_charter, receiver_name
 from assent.cli.joining.screen import wrap
-from cluster.features.channels.signer.policy import built_in_lines
+from cluster.features.channels.signer.setup.policy import built_in_lines
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.features.pairing.protocol.plan import CheckedPlan
 from cluster.protocol.members.quorum import majority, quorum_of

@@ -9,7 +9,7 @@ from assent._client.new_wallets.keygen import KeygenProgressed
 from assent._device.joining.events import AwaitingApprovals, AwaitingStorage, DevicesJoined, GeneratingKey
 from assent._device.joining.exchange import SetUpExchange
 from assent._device.joining.owner import Invite
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.drive.folder_relay import FolderRelay
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.events import Event, Level

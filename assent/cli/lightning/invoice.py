@@ -30,8 +30,8 @@ from assent._client.lightning.decoding import OfferInfo, decode
 from assent._client.parsing.values import duration_s
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.waiting import has_service
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import fetch_public_receipts
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.channel_wallets import fetch_public_receipts
 from assent.cli.lightning.invoice_view import invoice_lines, offer_lines, own_invoice_text, own_invoices_text
 from assent.events import Level
 from cluster.errors import ClusterError, NoQuorum, PeerError, Refused, Waiting

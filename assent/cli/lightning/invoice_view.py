@@ -9,8 +9,8 @@ from assent._client.channels.invoices.invoices import OwnInvoice
 from assent._client.lightning.decoding import OfferInfo
 from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.payments.wording import msats
+from assent.cli.common.output import Output, foreign, foreign_note
 from assent.cli.money.table import table
-from assent.cli.output import Output, foreign, foreign_note
 from cluster.admin.dates import local_date
 from cluster.errors import one_line
 from policy.profile.wording import sats

@@ -26,17 +26,17 @@ from assent._client.payments.commands.other_half import check_address_half
 from assent._client.payments.order import Order
 from assent._client.payments.results.results import PaymentResult
 from assent._client.payments.wording import msats
-from assent.cli.call import Call
-from assent.cli.channel_wallets import only_payer
+from assent.cli.common.call import Call
+from assent.cli.common.channel_wallets import only_payer
+from assent.cli.common.output import Output
 from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.payee_texts import receipt_text
 from assent.cli.money.results import print_preview
-from assent.cli.output import Output
 from cluster.errors import ClusterError, UsageError
 from cluster.protocol.inputs.amounts import amount_sats
 from cluster.protocol.inputs.destinations import names_invoice
 from cluster.protocol.inputs.sources import names_source
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 
 if TYPE_CHECKING:
     from assent._client.lightning.payment import InvoicePayment

@@ -13,8 +13,8 @@ from assent._client.lightning.recovery import recover_swaps
 from assent._client.lightning.refund import refund_swap
 from assent._client.lightning.swaps import SwapInfo, get_offer, list_swaps, record_claim, show_swap
 from assent._client.parsing.values import duration_s
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import as_client
 from assent.cli.lightning.swap_view import list_entry, swap_facts, swap_lines
 from assent.cli.money.options import fee_of, wallet_option, watching
 from assent.cli.money.paying import paying

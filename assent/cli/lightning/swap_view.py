@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec.structs import asdict
 
 from assent._client.lightning.swaps import SwapInfo
+from assent.cli.common.output import Output
 from assent.cli.lightning.invoice_view import invoice_lines
-from assent.cli.output import Output
 from cluster.io.walletdb.states import SwapState
 from policy.profile.wording import sats
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import click
 
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
+from assent.cli.common.output import Output
 from assent.cli.manual.names import all_files, named
 from assent.cli.manual.passages import under_heading
 from assent.cli.manual.search import Match, search
-from assent.cli.output import Output
 from cluster.errors import UsageError
 from policy.profile.wording import shown
 

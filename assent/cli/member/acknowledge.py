@@ -6,12 +6,12 @@ import click
 
 from assent._device.members.suspending import running_node
 from assent._device.members.voters import signer_of
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import confirm, unlock_node
 from assent.cli.member.options import yes_option
 from assent.cli.member.screens import members_text
-from assent.cli.owner import confirm, unlock_node
 from assent.events import Level
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
 from cluster.errors import StateError
 
 __all__ = ["acknowledge", "confirm_acknowledgement"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.member.newcomer_options import NewcomerOptions, newcomer_options, refuse_given
 
 __all__ = ["add"]

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 from assent._device.approving.approvals import hex_prefix
 from assent._device.members.reviewing import review
 from assent._device.members.voters import Voter, check_changeable
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm
 from assent.cli.member.screens import change_text, show_review, warn_if_recovered
 from assent.cli.member.voting import acknowledge, compare_fingerprint, report_outcome
-from assent.cli.owner import confirm
-from cluster.admin.member_checks import change_with
-from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.control.member_replies import MemberChange, MembersShown
+from cluster.admin.members.member_checks import change_with
 from cluster.errors import Refused, UsageError
 
 __all__ = ["approve_change", "change_prefix", "refuse_change"]

@@ -25,20 +25,20 @@ from assent._device.renewal.client_key import (
 from assent._device.renewal.client_plan import KeyPlan, read_plan
 from assent._device.renewal.retiring import new_key_news
 from assent._device.system_services.installing import is_installed
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.member.new_words import book_receipts, fingerprint_table, restart_device
 from assent.cli.member.voting import as_voter, propose, report_outcome
-from assent.cli.owner import confirm
 from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.admin.member_checks import spare_keys
+from cluster.admin.members.member_checks import spare_keys
 from cluster.errors import StateError, UsageError, Waiting
 from cluster.features.pairing.protocol.admission.messages import SeatKeys
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import own_identity_beside, unseal_seed
+from cluster.process.settings.config import read_config
 
 __all__ = ["propose_keys", "renew_client", "theft_time"]
 

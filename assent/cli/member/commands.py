@@ -15,8 +15,10 @@ from assent._device.members.reviewing import companions, own_fingerprint, succes
 from assent._device.members.suspending import running_node, suspend_members
 from assent._device.members.voters import signer_of
 from assent._device.renewal.retiring import is_renewing
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import as_client
+from assent.cli.common.output import words_table
+from assent.cli.common.owner import unlock_node
 from assent.cli.member.acknowledge import acknowledge
 from assent.cli.member.add import add
 from assent.cli.member.answering import approve_change, change_prefix, refuse_change
@@ -36,13 +38,11 @@ from assent.cli.member.screens import (
 )
 from assent.cli.member.theft import answer_theft
 from assent.cli.member.voting import as_voter, propose
-from assent.cli.output import words_table
-from assent.cli.owner import unlock_node
 from assent.events import Level
-from cluster.admin.member_checks import member_named, resumption
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_checks import member_named, resumption
 from cluster.errors import AuthenticationError, PeerError, one_line
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["member"]
 

@@ -15,7 +15,7 @@ from assent._device.members.receivers import receiver_warnings
 from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
 from assent._device.phone.link import code_of
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.drive.folder_relay import FolderRelay
 from assent.cli.joining.codes import TerminalCodes
 from assent.cli.joining.phone_choice import gateway_for_newcomer
@@ -24,15 +24,15 @@ from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import as_voter, is_interactive, report_outcome, with_offered_spares
 from assent.events import Level
-from cluster.admin.member_checks import spare_keys
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_checks import spare_keys
 from cluster.errors import UsageError, one_line
 from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress, MemberInvitation
 from cluster.features.pairing.protocol.admission.inviter import Vacancy
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.pairing.protocol.admission.steps import Compare
 from cluster.features.pairing.protocol.gateway import GatewayLink
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.release import RELEASE, release_name

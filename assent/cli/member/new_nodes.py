@@ -17,7 +17,7 @@ from assent._device.members.sent_policies import check_needs_no_clock, policy_li
 from assent._device.members.voters import DELIVERY_S, NodeVoter, Voter
 from assent._device.policies.profile_files import read_profile_files
 from assent._device.policies.wallet_ids import require_wallet_ids
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.joining.phone_choice import gateway_for_newcomer
 from assent.cli.member.invitation import FolderHost, TerminalHost, next_steps
 from assent.cli.member.new_words import absence_warning, finish_proposing, with_successor
@@ -32,11 +32,11 @@ from assent.cli.member.voting import (
     with_offered_spares,
 )
 from assent.events import Level
-from cluster.admin.member_checks import spare_keys
+from cluster.admin.members.member_checks import spare_keys
 from cluster.errors import UsageError, one_line
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.roster.roster import NodeEntry

@@ -15,18 +15,18 @@ from assent._device.processes.processes import in_background, stop_device
 from assent._device.renewal import renewal
 from assent._device.renewal.client_plan import planning_client, read_plan
 from assent._device.system_services.installing import is_installed
-from assent.cli.call import Call
-from assent.cli.channel_wallets import channel_wallets, fetch_public_receipts
+from assent.cli.common.call import Call
+from assent.cli.common.channel_wallets import channel_wallets, fetch_public_receipts
+from assent.cli.common.output import words_table
+from assent.cli.common.owner import confirm
 from assent.cli.joining.terminal_owner import TerminalOwner
-from assent.cli.output import words_table
-from assent.cli.owner import confirm
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened, own_identity_beside
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.describing import fingerprint
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.codec import encode

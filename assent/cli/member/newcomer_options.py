@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.drive.folder_relay import out_option
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option
 from cluster.errors import UsageError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
 from assent.cli.member.options import yes_option
 
 __all__ = ["forget_old_words"]
@@ -34,7 +34,7 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     """
     from assent._device.renewal.old_node import stop_retired
     from assent._device.renewal.renewal import check_forgettable, delete_retired
-    from assent.cli.owner import confirm
+    from assent.cli.common.owner import confirm
 
     datadir = call.locate()
     check_forgettable(datadir, moved)

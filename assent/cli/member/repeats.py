@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm
 from assent.cli.member.voting import is_interactive
-from assent.cli.owner import confirm
 from assent.events import Level
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits

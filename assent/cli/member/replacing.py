@@ -17,7 +17,7 @@ from assent._device.members.reviewing import phones_of
 from assent._device.members.vacancies import replacement
 from assent._device.members.voters import Voter
 from assent._device.renewal.client_plan import planning_client, read_plan
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.member.invitation import invite
 from assent.cli.member.new_nodes import invite_nodes, node_options
 from assent.cli.member.new_words import resume_exchange
@@ -26,11 +26,11 @@ from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.theft import answer_theft
 from assent.cli.member.voting import is_interactive
 from assent.events import Level
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
 from cluster.errors import StateError, UsageError
 from cluster.features.pairing.protocol.admission.inviter import Vacancy
-from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.roster_store import RosterStore
 

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from assent._client.members.news import release_news, rival_news, unacknowledged_names
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from assent.events import Level
+from cluster.admin.control.member_replies import MemberChange, MemberShown, MembersShown
+from cluster.admin.control.resharing_replies import ResharingShown
 from cluster.admin.end_words import end_lines
-from cluster.admin.member_replies import MemberChange, MemberShown, MembersShown
-from cluster.admin.resharing_advice import for_hold, for_restored
-from cluster.admin.resharing_replies import ResharingShown
+from cluster.admin.members.resharing_advice import for_hold, for_restored
 from cluster.errors import one_line
 
 if TYPE_CHECKING:

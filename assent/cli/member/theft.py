@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from assent._device.members.devices import node_named
 from assent._device.members.thefts import Secured, secure_wallets
 from assent._device.members.voters import Voter
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.events import Level
-from cluster.admin.member_checks import member_named
+from cluster.admin.members.member_checks import member_named
 from cluster.errors import UsageError, one_line
 from cluster.protocol.members.device_members import beside
 from cluster.protocol.members.roster_store import RosterStore

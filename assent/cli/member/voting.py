@@ -20,7 +20,9 @@ from assent._device.members.reviewing import (
     review,
 )
 from assent._device.members.voters import Voter, open_voter
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm, unlock_node
+from assent.cli.common.unreviewed import acknowledge
 from assent.cli.member.options import spare_option
 from assent.cli.member.screens import (
     change_text,
@@ -29,16 +31,14 @@ from assent.cli.member.screens import (
     warn_if_recovered,
     warn_of_other_releases,
 )
-from assent.cli.owner import confirm, unlock_node
-from assent.cli.unreviewed import acknowledge
 from assent.events import Level
-from cluster.admin.member_checks import spare_keys
-from cluster.admin.member_ends import is_needed
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.control.member_replies import MembersShown
+from cluster.admin.members.member_checks import spare_keys
+from cluster.admin.members.member_ends import is_needed
 from cluster.errors import UsageError, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.statements import Edits
 

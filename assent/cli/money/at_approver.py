@@ -5,11 +5,11 @@ from __future__ import annotations
 from assent._client.approver.reading import ApproverReader
 from assent._client.relayed.reading import fetch_report
 from assent.cli.approver_reader import reading
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.events import Level
 from cluster.errors import ClusterError
-from cluster.protocol.requests.wallet_payloads import Overview
-from cluster.protocol.requests.wallet_results import Balance
+from cluster.protocol.requests.service.wallet_payloads import Overview
+from cluster.protocol.requests.service.wallet_results import Balance
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["balances_at_approver"]

@@ -16,24 +16,30 @@ from assent._client.books.holdings import History
 from assent._client.channels.stored_capacity import Capacity
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import (
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.channel_wallets import (
     capacities,
     other_balances,
     point_to_channel_books,
     warn_of_stale_channels,
 )
+from assent.cli.common.output import Output, foreign_note
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
-from assent.cli.output import Output, foreign_note
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
-from cluster.protocol.requests.wallet_results import Balance, ChannelFunds, Freshness, HistoryEntry, Utxo
+from cluster.protocol.requests.service.wallet_results import (
+    Balance,
+    ChannelFunds,
+    Freshness,
+    HistoryEntry,
+    Utxo,
+)
 from cluster.protocol.wallets.leaf_locks import LeafOpening, day
 from policy.profile.wording import remaining, sats
 
 if TYPE_CHECKING:
-    from cluster.protocol.requests.wallet_payloads import Overview
+    from cluster.protocol.requests.service.wallet_payloads import Overview
 
 __all__ = ["balance", "coins", "history"]
 
@@ -397,7 +403,7 @@ def _payees(entry: HistoryEntry) -> str:
 
 
 def _payee(entry: HistoryEntry) -> str:
-    from cluster.admin.payee_lines import short_payee
+    from cluster.admin.signing.payee_lines import short_payee
 
     return short_payee(entry.payee, entry.payee_status, is_claimed=entry.is_payee_claimed)
 

@@ -10,14 +10,14 @@ import click
 
 from assent._client.backend.backend import BackendReport, check_backend, check_new_backend
 from assent._device.settings.node_settings import save_settings
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.node_settings import apply_settings, now_option
+from assent.cli.common.options import cookie_file_option, password_file_option
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
-from assent.cli.node_settings import apply_settings, now_option
-from assent.cli.options import cookie_file_option, password_file_option
 from assent.events import Level
 from cluster.errors import ChainError, UsageError, one_line
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from policy.profile.wording import remaining
 from taproot import Network
 

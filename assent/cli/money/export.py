@@ -11,8 +11,8 @@ import click
 
 from assent._client.books.export import check_target, csv_lines, period_of, write_csv
 from assent._client.books.unpaid_reports import confirmed_export
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import (
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.channel_wallets import (
     fetch_public_receipts,
     point_to_channel_books,
     update_through_service,

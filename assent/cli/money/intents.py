@@ -8,14 +8,14 @@ from pathlib import Path
 
 import click
 
-from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import refusal_codes
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.intents import read_intent_file
 from assent._client.payments.order import Intending
 from assent._client.payments.repeats.repeats import passes_key_on
 from cluster.errors import ClusterError
-from cluster.protocol.records.payments import PaymentKind, Role
+from cluster.protocol.records.client.payments import PaymentKind, Role
 from taproot import Network, script_to_address
 
 __all__ = ["advising_on_intents", "intending_of", "intent_options"]

@@ -7,10 +7,10 @@ from pathlib import Path
 import click
 
 from assent._client.books.labels import export_labels, import_labels, set_label
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.known_wallet import known_wallet
+from assent.cli.common.output import Output
 from assent.cli.money.options import wallet_option
-from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line
 from cluster.io.storage.files import write_private

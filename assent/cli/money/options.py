@@ -9,9 +9,9 @@ import click
 
 from assent._client.payments.fees import Fee
 from assent._client.syncing.state import SyncedWallet
-from assent.cli.call import Call
-from assent.cli.known_wallet import named_wallet
-from cluster.process.config import read_config
+from assent.cli.common.call import Call
+from assent.cli.common.known_wallet import named_wallet
+from cluster.process.settings.config import read_config
 
 __all__ = [
     "fee_of",

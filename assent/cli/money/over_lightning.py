@@ -12,8 +12,8 @@ from assent._client.parsing.payees import PayeeList
 from assent._client.payments.commands.dry_run import Preview
 from assent._client.payments.order import Order
 from assent._client.payments.wording import msats
+from assent.cli.common.output import Output
 from assent.cli.money.paying import unpaid_on_usage_error
-from assent.cli.output import Output
 from cluster.errors import UsageError
 
 __all__ = ["check_options", "print_quote"]

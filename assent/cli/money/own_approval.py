@@ -23,17 +23,17 @@ from assent._client.members.news import members_if_known
 from assent._client.signing.events import RequestIdentified
 from assent._device.approving.approvals import approve_matter, check_approval
 from assent._device.inbox.lock_times import with_lock_distance
-from assent.cli.call import Call, PassphraseSource
-from assent.cli.one_passphrase import OnePassphrase
-from assent.cli.owner import owner_signer, show_date, signer_of
+from assent.cli.common.call import Call, PassphraseSource
+from assent.cli.common.one_passphrase import OnePassphrase
+from assent.cli.common.owner import owner_signer, show_date, signer_of
 from assent.cli.request_rows import people_in, request_rows
 from assent.events import Event, Level
 from assent.node import Node, Signer
-from cluster.admin.pending import RequestShown, is_blocked
+from cluster.admin.control.pending import RequestShown, is_blocked
 from cluster.errors import ClusterError, WrongPassphrase
-from cluster.process.config import read_config
 from cluster.process.lending import stored_token
 from cluster.process.party import unseal_seed
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.sealed import passphrase_bytes
 from cluster.protocol.requests.subject import request_number
 

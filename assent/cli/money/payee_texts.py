@@ -9,7 +9,7 @@ from dataclasses import replace
 from assent._client.parsing.payees import PayeeList
 from assent._client.payments.order import Order
 from assent._client.payments.results.results import PaymentInfo
-from assent.cli.output import Output, foreign
+from assent.cli.common.output import Output, foreign
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
 from taproot import Network

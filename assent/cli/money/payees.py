@@ -13,17 +13,17 @@ from assent._client.syncing.state import open_wallet
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
 from assent.cli.approver_reader import reading
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.known_wallet import known_wallet
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.policy.at_approver import warn_of_gaps
 from assent.events import Level
 from assent.phone.lists import payee_names
-from cluster.admin.node_policies import NotShown
-from cluster.admin.policy_payees import NamedProfile, PolicyPayee, policy_payees, readable_profiles
+from cluster.admin.policy.node_policies import NotShown
+from cluster.admin.policy.policy_payees import NamedProfile, PolicyPayee, policy_payees, readable_profiles
 from cluster.errors import PeerError, Refused, StateError, one_line
-from cluster.process.config import read_config
-from cluster.protocol.requests.list_payloads import GetNames, NamesShown
+from cluster.process.settings.config import read_config
+from cluster.protocol.requests.service.list_payloads import GetNames, NamesShown
 
 __all__ = ["payees"]
 

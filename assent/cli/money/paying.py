@@ -21,17 +21,17 @@ from assent._client.payments.commands.own_wallets import OwnWallets
 from assent._client.payments.results.results import Outcome
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, open_wallet
-from assent.cli.call import Call
-from assent.cli.channel_wallets import wallet_with_payment
-from assent.cli.client import client_datadir, terminal_keys
-from assent.cli.one_passphrase import OnePassphrase
-from assent.cli.prompts import confirmed_by_user
+from assent.cli.common.call import Call
+from assent.cli.common.channel_wallets import wallet_with_payment
+from assent.cli.common.client import client_datadir, terminal_keys
+from assent.cli.common.one_passphrase import OnePassphrase
+from assent.cli.common.prompts import confirmed_by_user
 from cluster.errors import PeerError, Refused, UsageError
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import ConnectionKeys
 
 if TYPE_CHECKING:
-    from cluster.admin.pending import RequestShown
+    from cluster.admin.control.pending import RequestShown
 
 __all__ = [
     "approving_here",

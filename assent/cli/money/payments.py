@@ -10,7 +10,7 @@ from assent._client.books import holdings
 from assent._client.books.unpaid_reports import confirming_absence
 from assent._client.client_device import reject_viewer
 from assent._client.payees.knowing import KnownNames
-from assent._client.payment_state.model import FINAL_DEPTH, OPEN, Status
+from assent._client.payment_state.rules.model import FINAL_DEPTH, OPEN, Status
 from assent._client.payments.commands.payment_search import look_for_payments
 from assent._client.payments.results.listing import as_confirmed, kept_payment, list_payments
 from assent._client.payments.results.results import PaymentInfo
@@ -21,27 +21,27 @@ from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
 from assent._client.signing.verdicts import LAPSED, NodeVerdict, awaited_text
 from assent._client.syncing.state import SyncedWallet
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import wallets_with_payments, warn_of_stale_channels
-from assent.cli.client import client_datadir, terminal_keys
-from assent.cli.known_wallet import named_wallet
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.channel_wallets import wallets_with_payments, warn_of_stale_channels
+from assent.cli.common.client import client_datadir, terminal_keys
+from assent.cli.common.known_wallet import named_wallet
+from assent.cli.common.output import Output, foreign
 from assent.cli.money.options import is_relayed, wallet_option
 from assent.cli.money.payee_texts import delivered_rows
 from assent.cli.money.table import table
-from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.admin.payee_lines import short_payee
+from cluster.admin.signing.payee_lines import short_payee
 from cluster.errors import one_line
-from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
+from cluster.process.settings.config import read_config
 from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.payee_facts import PayeeStatus
-from cluster.protocol.records.payment_terms import PaymentCondition, Role
-from cluster.protocol.records.payments import Origin
-from cluster.protocol.requests.payment_results import AttemptInfo, OutputInfo
-from cluster.protocol.requests.payment_stages import NOBODY_PAID, Stage, stage_of
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
+from cluster.protocol.records.client.payment_terms import PaymentCondition, Role
+from cluster.protocol.records.client.payments import Origin
+from cluster.protocol.requests.service.payment_results import AttemptInfo, OutputInfo
+from cluster.protocol.requests.service.payment_stages import NOBODY_PAID, Stage, stage_of
 from policy.profile.named_wallets import WALLET
 from policy.profile.wording import rate, sats
 from taproot import address_to_script

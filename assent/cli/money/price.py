@@ -9,11 +9,11 @@ import click
 from assent._client.price.cache import cached_price, remove_source, renew_price, use_source
 from assent._client.price.fetching import Price
 from assent._client.price.source import PriceSource, read_source, source_file, source_of
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from policy.profile.wording import remaining
 
 __all__ = ["price"]

@@ -14,14 +14,14 @@ from assent._client.backups.copies import (
 from assent._client.books.labels import set_label
 from assent._client.datadir.wallets import present_holders
 from assent._client.members.known import node_beside
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import client_datadir
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.client import client_datadir
+from assent.cli.common.known_wallet import known_wallet
 from assent.cli.money.options import is_relayed, wallet_option
 from assent.events import Level
 from cluster.features.pairing.protocol.mainnet import MAINNET
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.wallets.backup_paper import qr_text
 
 __all__ = ["hand_out", "no_sync_option", "receive"]

@@ -23,27 +23,27 @@ from assent._client.channels.payments.sources import source_bill
 from assent._client.client_device import client_device
 from assent._client.parsing.payees import PayeeList
 from assent._client.payees.knowing import knowledge_from
-from assent._client.payment_state.contacts import Contacts
+from assent._client.payment_state.database.contacts import Contacts
 from assent._client.payments.fees import Fee
 from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import fetch_report, newest_signed, withdrawal_receipts
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import owner_signer
+from assent.cli.common.prompts import confirmed_by_user
 from assent.cli.money.over_lightning import check_options, print_quote
 from assent.cli.money.payee_texts import receipt_text, showing_delivered, warn_of_links, with_link_note
 from assent.cli.money.paying import approving_here, is_started_by_hand
 from assent.cli.money.results import print_payment, print_preview
-from assent.cli.owner import owner_signer
-from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from cluster.admin.confirmations import confirmations_text
 from cluster.errors import ConfigError, Refused
 from cluster.io.walletdb.database import WalletDb
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.inputs.destinations import check_has_amount, invoice_to_pay
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.wallet_payloads import DraftBump, DraftCancel, Overview
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.wallet_payloads import DraftBump, DraftCancel, Overview
 from taproot import Network
 
 __all__ = ["bump_relayed", "cancel_relayed", "first_device", "pay_relayed", "relayed_report"]

@@ -16,14 +16,14 @@ from assent._client.paying import (
     start_payment,
 )
 from assent._client.payments.order import Merging, Order
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.records.payments import PaymentKind, Role
-from cluster.protocol.requests.wallet_payloads import DraftCancel
+from cluster.protocol.records.client.payments import PaymentKind, Role
+from cluster.protocol.requests.service.wallet_payloads import DraftCancel
 
 __all__ = ["bump", "cancel", "consolidate", "finish"]
 

@@ -8,8 +8,8 @@ import click
 
 from assent._client.syncing.rescan import Rescanned
 from assent._client.syncing.rescan import rescan as rescan_wallet
-from assent.cli.call import Call, common
-from assent.cli.known_wallet import known_wallet
+from assent.cli.common.call import Call, common
+from assent.cli.common.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
 
 __all__ = ["rescan"]

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.commands.dry_run import Forecast, Preview, lacks_only_intent
 from assent._client.payments.results.results import PaymentInfo, PaymentResult
 from assent._client.payments.wording import IN_DOUBT
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.payment_terms import PaymentCondition
-from cluster.protocol.requests.payment_stages import Stage, stage_of
+from cluster.protocol.records.client.payment_terms import PaymentCondition
+from cluster.protocol.requests.service.payment_stages import Stage, stage_of
 from policy.profile.wording import sats
 
 __all__ = ["late_signature_text", "print_payment", "print_preview"]

@@ -9,10 +9,10 @@ import click
 
 from assent._client.parsing.values import duration_s
 from assent._client.syncing.watch import watch as watch_wallet
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
 from assent.cli.money.options import wallet_option, watching
 from cluster.errors import UsageError
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["watch"]
 

@@ -13,9 +13,9 @@ import click
 from msgspec import to_builtins
 
 from assent._device.node_log.selection import Selection
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
+from assent.cli.common.output import Output
 from assent.cli.node_log.days import day_of
-from assent.cli.output import Output
 from cluster.errors import UsageError, one_line
 
 if TYPE_CHECKING:

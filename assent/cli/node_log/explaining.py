@@ -9,18 +9,18 @@ from msgspec import to_builtins
 from assent._device.inbox.found import id_digits
 from assent._device.node_log.entries import Outcome, RequestEntry
 from assent._device.node_log.finding import find_profile, find_request
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.node_log.text import entry_lines
-from cluster.admin.reports import VerdictShown
+from cluster.admin.control.reports import VerdictShown
 from cluster.errors import ClusterError, StateError, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from policy.explaining.budgets import MEASURES
 from policy.explaining.channel_rules import RULES as CHANNEL_RULES
 from policy.exposure.places import layers
-from policy.judging.condition import Condition
-from policy.judging.conditions import CONDITIONS
 from policy.judging.registry import TAGS, Tag
+from policy.judging.when.condition import Condition
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.profile import Profile
 from policy.profile.wording import shown
 

@@ -16,7 +16,7 @@ from assent._device.node_log.entries import (
     RequestEntry,
     Uncounted,
 )
-from cluster.admin.proof_shown import text_rows
+from cluster.admin.signing.proof_shown import text_rows
 from cluster.errors import one_line
 from policy.judging import tags
 from policy.profile.wording import sats

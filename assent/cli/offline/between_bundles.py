@@ -10,7 +10,7 @@ from contextlib import closing, contextmanager
 
 from msgspec.structs import replace
 
-from assent.cli.call import Call, PassphraseSource
+from assent.cli.common.call import Call, PassphraseSource
 from assent.events import Level
 from cluster.errors import NonceError
 from cluster.features.airgap.device.held_nonces import HeldNonces

@@ -8,7 +8,7 @@ from assent._client.airgap.bundles import SignedByOffline
 from assent._client.airgap.payments import find_wanted
 from assent._client.airgap.watching import FETCH_S
 from assent._client.payments.planning.plan import following
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.money.paying import paying
 from assent.cli.money.results import print_payment
 from assent.events import Level

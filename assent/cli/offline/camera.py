@@ -10,8 +10,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from assent.cli.common.output import Output
 from assent.cli.offline import screen
-from assent.cli.output import Output
 from cluster.errors import ConfigError, UsageError
 from cluster.features.airgap.encodings.collector import Collector
 from cluster.features.airgap.encodings.limits import Mixed

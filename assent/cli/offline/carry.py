@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.options import air_gapped_option, cosigners_option
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.options import air_gapped_option, cosigners_option
 from cluster.errors import UsageError
 
 

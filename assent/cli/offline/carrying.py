@@ -18,17 +18,17 @@ from assent._client.payments.planning.plan import following
 from assent._client.payments.results.results import PaymentResult
 from assent._device.airgap.trip_checks import own_request
 from assent._device.inbox.request_prefix import request_prefix
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.one_passphrase import OnePassphrase
 from assent.cli.drive.removable_media import check_folder
 from assent.cli.money.paying import paying
 from assent.cli.money.results import print_payment
 from assent.cli.offline.broadcast import finish_payment
 from assent.cli.offline.round_trip import RequestOver, RoundTrip
-from assent.cli.one_passphrase import OnePassphrase
 from assent.node import Node
 from cluster.errors import ChainError, NoQuorum, Refused, UsageError, one_line
-from cluster.process.config import read_config
-from cluster.protocol.records.payments import Origin
+from cluster.process.settings.config import read_config
+from cluster.protocol.records.client.payments import Origin
 
 __all__ = ["carry_request", "pay_by_folder", "prepared"]
 

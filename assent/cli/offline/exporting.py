@@ -12,12 +12,12 @@ from assent._client.airgap.statements import CarriedStatements
 from assent._device.airgap.trip_checks import export_request, trip_warnings
 from assent._device.inbox.request_prefix import request_prefix
 from assent._device.joining.relay import air_gapped_names
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.options import air_gapped_option, cosigners_option
 from assent.cli.drive.step_lines import there_line
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
-from assent.cli.options import air_gapped_option, cosigners_option
 from assent.events import Level
 from cluster.errors import UsageError, one_line
 from cluster.protocol.requests.match_words import request_words

@@ -13,7 +13,8 @@ from assent._device.directory.setup_progress import Progress, load_progress
 from assent._device.joining.air_gapped import answer_pairing
 from assent._device.joining.approved_plan import is_approved
 from assent._device.joining.steps import Step, step_of
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.one_passphrase import OnePassphrase
 from assent.cli.drive.folder import Folder
 from assent.cli.drive.step_lines import back_line
 from assent.cli.joining.terminal_owner import TerminalOwner
@@ -21,7 +22,6 @@ from assent.cli.offline import camera
 from assent.cli.offline.participant import answer_inviter
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking
-from assent.cli.one_passphrase import OnePassphrase
 from assent.events import Level
 from cluster.errors import ClusterError, ConfigError, Refused, StateError, UsageError, one_line
 from cluster.features.airgap.device.attend import RunOptions
@@ -39,8 +39,8 @@ from cluster.features.pairing.protocol.admission.messages import read_inviter_me
 from cluster.features.pairing.protocol.messages import ServerReply
 from cluster.io.presence import exists, is_dir, paths_in
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.process.settings.config import read_config
 from cluster.protocol.messages.codec import decode
 
 __all__ = ["FolderJoining", "folder_of"]

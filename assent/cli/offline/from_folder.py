@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from assent._device.airgap.choosing import unanswered_bundles
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.offline.transfer import Taking, take
 from assent.events import Level
 from cluster.errors import ClusterError, UsageError, one_line

@@ -17,14 +17,14 @@ from assent._client.airgap.bundles import (
 from assent._device.airgap.trip_checks import export_request
 from assent._device.joining.exchange import after_online_nodes, is_from_ended_set_up
 from assent._device.joining.steps import is_last_answer
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.one_passphrase import OnePassphrase
+from assent.cli.common.output import Facts, Output, report_error
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.exporting import check_request_wanted, give_bundle
 from assent.cli.offline.from_folder import answers_in, folder_of_bundles
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
-from assent.cli.one_passphrase import OnePassphrase
-from assent.cli.output import Facts, Output, report_error
 from cluster.errors import ClusterError, Refused, UsageError, one_line
 from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,

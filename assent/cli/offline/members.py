@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from assent._device.airgap.members import acknowledge_epoch, answer_changes, suspend_members
 from assent._device.airgap.signer import open_signer
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.member.acknowledge import confirm_acknowledgement
 from assent.cli.member.options import yes_option
 from assent.cli.member.screens import members_text

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from assent._device.joining.relay import PairingBundle, SignerPaired, export_bundle, import_answer, is_pairing
 from assent._device.members import carried
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.drive.step_lines import there_line
 from assent.cli.offline.transfer import Giving, give
 from cluster.errors import UsageError

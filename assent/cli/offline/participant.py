@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from assent._device.joining.air_gapped import answer_pairing
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.output import words_table
 from assent.cli.drive.step_lines import back_line
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.offline.transfer import Giving, give
-from assent.cli.output import words_table
 from cluster.errors import one_line
 from cluster.features.airgap.device.envelope import (
     InvitationEnvelope,

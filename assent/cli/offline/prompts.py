@@ -19,20 +19,20 @@ from assent._device.airgap.confirmation import (
 from assent._device.airgap.members import reviewed
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.members.reviewing import Review
+from assent.cli.common.output import Output, words_table
+from assent.cli.common.prompts import confirmed_by_user
+from assent.cli.common.terminal import with_btc
 from assent.cli.member.screens import show_review
-from assent.cli.output import Output, words_table
-from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import closing_rows, spend_rows, with_levels
-from assent.cli.terminal import with_btc
 from assent.events import Level
+from cluster.admin.control.member_replies import MemberChange, MemberDelay
 from cluster.admin.end_words import end_date, end_lines
-from cluster.admin.member_replies import MemberChange, MemberDelay
-from cluster.admin.member_reviews import ChangeReview
-from cluster.admin.node_facts import replaced_here
-from cluster.admin.policies import find_changes
-from cluster.admin.precedent_lines import precedents_at_node
-from cluster.admin.proof_shown import proof_lines, proof_of
-from cluster.admin.request_details import approvals_at_node, payments_at_node, requester_says
+from cluster.admin.members.member_reviews import ChangeReview
+from cluster.admin.policy.policies import find_changes
+from cluster.admin.signing.precedent_lines import precedents_at_node
+from cluster.admin.signing.proof_shown import proof_lines, proof_of
+from cluster.admin.signing.request_details import approvals_at_node, payments_at_node, requester_says
+from cluster.admin.status.node_facts import replaced_here
 from cluster.errors import Refused, one_line
 from cluster.features.airgap.protocol.refusals import others_can_sign
 from cluster.protocol.machine.step import ApprovalPrompt, Now

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from assent._client.airgap.relay import Relay
-from assent.cli.call import Call
-from assent.cli.client import as_client
+from assent.cli.common.call import Call
+from assent.cli.common.client import as_client
 from cluster.errors import ConfigError
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["open_relay"]
 

@@ -25,21 +25,21 @@ from assent._client.members.news import members_if_known
 from assent._device.airgap.trip_checks import export_request, obstacle, own_request
 from assent._device.approving.approvals import approve_matter
 from assent._device.inbox.lock_times import with_lock_distance
+from assent.cli.common.one_passphrase import OnePassphrase
+from assent.cli.common.prompts import confirmed_by_user
 from assent.cli.drive.folder import POLL_S, Folder
 from assent.cli.offline.exporting import describe_bundle
-from assent.cli.one_passphrase import OnePassphrase
-from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import carry_rows, people_in, request_rows
 from assent.events import Level, ignore
 from assent.node import Node, Signer
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import ClusterError, NonceError, Refused, StateError, UsageError, Waiting, one_line
 from cluster.features.airgap.device.envelope import AnswerEnvelope, Content
 from cluster.io.presence import paths_in
 from cluster.process.lending import stored_token
 from cluster.protocol.messages.codec import header_of, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.messages.offline import BundleAnswer
+from cluster.protocol.messages.spending.offline import BundleAnswer
 from cluster.protocol.requests.subject import request_number
 
 __all__ = ["RequestOver", "RoundTrip"]

@@ -14,7 +14,7 @@ import tty
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from cluster.errors import UsageError
 from cluster.features.airgap.encodings import armour, qr
 from cluster.features.airgap.encodings.collector import Collector

@@ -8,7 +8,7 @@ import click
 
 from assent._client.parsing.values import script_of
 from assent._device.airgap.signer import open_signer
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
 from cluster.errors import UsageError
 from cluster.protocol.wallets.backup_paper import qr_text
 from taproot import RECEIVE

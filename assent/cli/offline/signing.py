@@ -15,7 +15,8 @@ from assent._device.directory.setup_progress import Progress, load_progress
 from assent._device.policies.policies import warn_of_pitfalls
 from assent._device.policies.profile_files import read_profile_files
 from assent._device.policies.reviewing import read_payee_files
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.options import kdf_memory_option
 from assent.cli.drive.removable_media import check_folder
 from assent.cli.drive.step_lines import back_line
 from assent.cli.offline.between_bundles import await_owner, holding_nonces, locked
@@ -24,7 +25,6 @@ from assent.cli.offline.from_folder import bundle_in, folder_of_bundles
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
-from assent.cli.options import kdf_memory_option
 from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
 from cluster.errors import ClusterError, Refused, UsageError, one_line

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.drive import removable_media
 from assent.cli.offline import camera, screen
 from cluster.errors import UsageError, one_line

@@ -8,13 +8,13 @@ from assent._client.parsing.values import duration_s
 from assent._device.policies.allow_payee import allow_payee, parse_payee, plan_allow, with_wallet_id
 from assent._device.policies.policies import change_waits
 from assent._device.policies.propose_payee import check_payee_name, shares_its_policy, takes_proposals
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import confirm, owner_signer
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option
 from assent.events import Level
 from assent.node import Node
 from cluster.io.presence import exists
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["policy_allow"]
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import confirm, owner_signer
 from assent.cli.entry_rows import lacking_at
-from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.past_stops import past_stops
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.limit_replies import AmountsShown
+from cluster.admin.control.limit_replies import AmountsShown
 from cluster.errors import one_line
 
 __all__ = ["policy_amounts"]

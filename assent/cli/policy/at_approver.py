@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from assent._client.approver.policies import read_policies
 from assent.cli.approver_reader import reading
-from assent.cli.call import Call
-from assent.cli.output import Output
+from assent.cli.common.call import Call
+from assent.cli.common.output import Output
 from assent.events import Level
-from cluster.admin.node_policies import NodePolicies
+from cluster.admin.policy.node_policies import NodePolicies
 from cluster.errors import one_line
 
 __all__ = ["show_policies", "warn_of_gaps"]

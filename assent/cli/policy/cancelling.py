@@ -6,12 +6,12 @@ import time
 
 from msgspec.structs import replace
 
-from assent.cli.output import Output
+from assent.cli.common.output import Output
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.late_replies import check_refusal
-from cluster.admin.peer_change_words import cancel_lines, is_cancel_unconfirmed
-from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PayeeProposed
+from cluster.admin.control.pending import ChangeShown, DecisionResult, Matter, PayeeProposed
+from cluster.admin.policy.late_replies import check_refusal
+from cluster.admin.policy.peer_change_words import cancel_lines, is_cancel_unconfirmed
 from cluster.errors import StateError, one_line
 from cluster.protocol.messages.states import ChangeState
 

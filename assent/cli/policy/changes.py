@@ -11,9 +11,9 @@ import click
 
 from assent._device.approving.approvals import hex_prefix, only_match
 from assent._device.policies.reviewing import consent_to, require_consent_wanted, review_change
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import owner_signer
 from assent.cli.entry_rows import payee_entry, print_decision
-from assent.cli.owner import owner_signer
 from assent.cli.policy.cancelling import cancel_at_node, print_confirmation
 from assent.cli.policy.shown import (
     NO_CHANGES,
@@ -24,10 +24,10 @@ from assent.cli.policy.shown import (
 )
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.pending import ChangeShown, PayeeProposed
+from cluster.admin.control.pending import ChangeShown, PayeeProposed
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["CHANGES"]
 
@@ -115,7 +115,7 @@ def policy_cancel(call: Call, *, change_id: str) -> None:
 
 def _cancel_proposal(call: Call, node: Node, typed: str) -> None:
     from assent._device.inbox.at_node import find_at_node
-    from cluster.admin.late_replies import require_open
+    from cluster.admin.policy.late_replies import require_open
 
     proposal = find_at_node(node, typed).entry
     assert isinstance(proposal, PayeeProposed)  # the id fits a proposal, and an ambiguous one raises

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import click
 
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import confirm, owner_signer
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.payee_requests import PayeeFound
-from cluster.admin.pending import RemovalProposed
+from cluster.admin.control.payee_requests import PayeeFound
+from cluster.admin.control.pending import RemovalProposed
 from cluster.errors import one_line
 from cluster.io.presence import exists
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 
 __all__ = ["policy_disallow"]
 

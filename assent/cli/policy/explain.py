@@ -12,11 +12,11 @@ import click
 from assent._device.policies.policies import active_texts, simulate
 from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent._device.policies.wallet_ids import with_ids_at
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import owner_signer
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.node import Node
-from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
+from cluster.admin.control.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
@@ -188,7 +188,7 @@ def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, h
 
 def _simulate_history_file(file: Path, draft: Profile) -> Simulated:
     from assent.cli.policy.history import read_history
-    from cluster.admin.policy_tools import report_facts
+    from cluster.admin.policy.policy_tools import report_facts
     from policy.trying.simulate import simulate as replay
 
     return report_facts(replay(draft, read_history(file, draft)))

@@ -16,7 +16,7 @@ from policy.profile.wording import shown
 from policy.trying.simulate import Event, event_of
 from policy.verdict import Outcome
 from taproot import offer_of, read_payee
-from taproot.invoices import MAX_INVOICE_CHARS
+from taproot.lightning.invoices import MAX_INVOICE_CHARS
 
 __all__ = ["read_history"]
 

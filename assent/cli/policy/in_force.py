@@ -17,8 +17,8 @@ from assent._device.policies.policies import (
 from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent._device.policies.setting import set_policy
 from assent._device.policies.wallet_ids import with_ids_of
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import unlock_node
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import unlock_node
 from assent.cli.policy.allow import policy_allow
 from assent.cli.policy.amounts import policy_amounts
 from assent.cli.policy.changes import CHANGES
@@ -30,9 +30,9 @@ from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.cli.policy.upgrade import policy_upgrade
 from assent.cli.policy.who_can import who_can
 from assent.events import Level
-from cluster.admin.pending import Difference
+from cluster.admin.control.pending import Difference
 from cluster.errors import one_line
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.signer.judge.profiles import ProfileComparison
 
 __all__ = ["policy"]

@@ -11,7 +11,7 @@ import click
 
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.vacancies import names_in
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
 from assent.cli.policy.losses import lint_file_losses, lint_node
 from assent.cli.policy.profile_sets import (
     by_role,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.vacancies import names_in
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.node import Node
 from cluster.errors import ClusterError, StateError, UsageError
 from cluster.protocol.roster.roster import Roster

@@ -9,7 +9,7 @@ import click
 from assent._device.policies.builtin import fill_in
 from assent._device.policies.tiers import check_signer, parse_larger, parse_small, present_choices
 from assent._device.shipped import shipped
-from assent.cli.call import NETWORKS, Call, common
+from assent.cli.common.call import NETWORKS, Call, common
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import PARTNERS

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from assent.cli.call import Call
-from assent.cli.owner import confirm
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm
 from assent.events import Level
-from cluster.admin.pending import PayeeProposed
+from cluster.admin.control.pending import PayeeProposed
 from cluster.errors import one_line
 
 __all__ = ["past_stops"]

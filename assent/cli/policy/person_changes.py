@@ -15,11 +15,11 @@ from assent._client.approver.policy_changes import (
 )
 from assent._device.approving.approvals import hex_prefix
 from assent._device.policies.reviewing import read_payee_files, require_consent_wanted
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.people import as_person
 from assent.cli.policy.shown import NO_CHANGES, after_consent, change_shown, confirm_consent
 from assent.events import Level
-from cluster.devices.person_changes import ChangeView
+from cluster.devices.approver.person_changes import ChangeView
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.messages.states import ChangeState
 

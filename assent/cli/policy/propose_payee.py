@@ -7,9 +7,9 @@ from functools import partial
 from assent._client.approver.payees import propose_payee
 from assent._device.policies.allow_payee import Payee, PayeeAllowed
 from assent._device.policies.propose_payee import proposal_waits, propose_at_node
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm, owner_signer
 from assent.cli.entry_rows import lacking_at
-from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.cli.policy.past_stops import past_stops
 from assent.events import Level

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from assent._device.checks.losses import WalletView, wallet_views
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.policy.losses import own_node
 from cluster.admin.facts import no_wallet, several_wallets
 from cluster.errors import StateError, UsageError

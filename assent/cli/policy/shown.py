@@ -9,15 +9,15 @@ import click
 from msgspec.structs import replace
 
 from assent._device.policies.differences import difference_lines
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.owner import confirm
 from assent.cli.entry_rows import is_ahead, to_stop
-from assent.cli.owner import confirm
+from cluster.admin.control.pending import ChangeShown
 from cluster.admin.dates import local_date
 from cluster.admin.end_words import end_lines
-from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
 from cluster.protocol.messages.states import ChangeState
-from cluster.protocol.requests.destinations_shown import destination_lines
+from cluster.protocol.requests.changes.destinations_shown import destination_lines
 
 __all__ = ["NO_CHANGES", "after_consent", "change_shown", "confirm_consent", "payee_file_option"]
 
@@ -100,7 +100,7 @@ def _progress_rows(change: ChangeShown) -> Iterator[str]:
 
 
 def _answer_rows(change: ChangeShown) -> Iterator[str]:
-    from cluster.admin.peer_change_words import cancel_lines
+    from cluster.admin.policy.peer_change_words import cancel_lines
 
     short, can, files = change.id[:16], change.can or (), change.payee_files_needed or ()
     yield from (f"  you have not seen {file}; ask the proposer for it" for file in files)

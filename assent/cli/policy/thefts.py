@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from assent.cli.call import Call
+from assent.cli.common.call import Call
 from assent.cli.policy.wrapping import wrapped
 from assent.events import Level
 from cluster.errors import ClusterError

@@ -19,8 +19,8 @@ from assent._device.policies.upgrade import (
     write_upgrade,
 )
 from assent._device.policies.upgrade_words import edit_words
-from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import confirm, owner_signer
+from assent.cli.common.call import Call, common, passphrase_options
+from assent.cli.common.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option
 from assent.events import Level
 from assent.node import Node

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
-from assent.cli.call import Call, common
+from assent.cli.common.call import Call, common
 from assent.cli.policy.profile_sets import (
     by_role,
     read_profiles,

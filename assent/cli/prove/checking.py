@@ -14,15 +14,15 @@ from assent._client.proofs.events import counted
 from assent._client.proofs.proof_file import AddressProof, ReservesText, read_proof
 from assent._client.proofs.refusals import outer_space, pasted_character
 from assent._device.directory.locating import NETWORKS, find_datadir
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.terminal import btc_and_sat
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
-from assent.cli.terminal import btc_and_sat
 from cluster.admin.dates import local_date
-from cluster.admin.proof_shown import text_rows
+from cluster.admin.signing.proof_shown import text_rows
 from cluster.errors import Refused, one_line
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from taproot import Network
 from taproot.scripts import address_in
 

@@ -8,7 +8,7 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from assent.cli.call import Call, common, passphrase_options
+from assent.cli.common.call import Call, common, passphrase_options
 from cluster.errors import UsageError
 
 __all__ = ["prove"]

@@ -22,14 +22,14 @@ from assent._client.proofs.refusals import check_text, outer_space
 from assent._client.proofs.reserves import check_challenge, prove_reserves, withdraw_reserves
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet, open_wallet
-from assent.cli.call import Call
-from assent.cli.client import as_client
+from assent.cli.common.call import Call
+from assent.cli.common.client import as_client
+from assent.cli.common.psbt_files import need_free
 from assent.cli.money.paying import is_started_by_hand
 from assent.cli.open_proofs import print_withdrawn
-from assent.cli.psbt_files import need_free
 from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.admin.proof_shown import text_rows
+from cluster.admin.signing.proof_shown import text_rows
 from cluster.errors import UsageError, Waiting, one_line
 from cluster.io.presence import exists, is_file
 from cluster.io.storage.files import write_private

@@ -15,7 +15,7 @@ from assent._client.channels.invoices.wish import MAX_NOTE_BYTES, InvoiceWish
 from assent._client.channels.receivable import theft_warning
 from assent._client.channels.stored_capacity import read_totals
 from assent._client.datadir.records import wallets_of_client
-from assent._client.payment_state.event_log import EventLog, EventType
+from assent._client.payment_state.events.event_log import EventLog, EventType
 from assent._client.session import ClientSession
 from assent._client.store_gate import StoreGate
 from assent._client.syncing.state import SyncedWallet
@@ -33,7 +33,7 @@ from cluster.errors import UsageError
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.inputs.destinations import parse_invoice
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.tokens import Scope, TokenRecord
+from cluster.protocol.records.client.tokens import Scope, TokenRecord
 
 __all__ = ["Methods"]
 

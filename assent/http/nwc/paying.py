@@ -12,8 +12,8 @@ from weakref import WeakValueDictionary
 from assent._client.channels.payments.intake import CHANNEL_INTAKE
 from assent._client.channels.payments.orders import channel_order
 from assent._client.keeping import NotKept
+from assent._client.payment_state.database.unrecorded import Fact, note_fact
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.unrecorded import Fact, note_fact
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
 from assent._client.payments.programs.accepting import Submission, accept
@@ -25,8 +25,8 @@ from assent.http.store_waits import confirmed
 from assent.http.wallets import WalletThread
 from cluster.errors import ClusterError, UsageError
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.payments import Origin, PaymentKind
+from cluster.protocol.records.client.tokens import TokenRecord
 from taproot import Invoice
 
 __all__ = ["AppError", "Payer"]

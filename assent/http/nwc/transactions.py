@@ -6,10 +6,10 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field, json
 
-from assent._client.payment_state.event_log import EventType, WalletEvent
-from assent._client.payment_state.invoices import is_channel_final
+from assent._client.payment_state.events.event_log import EventType, WalletEvent
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.refusals import is_perhaps_paid
+from assent._client.payment_state.rules.invoices import is_channel_final
 from assent._client.payments.wording import PERHAPS_PAID
 
 __all__ = ["Listing", "Transaction", "concerned", "own_invoice", "own_payment", "page"]

@@ -18,9 +18,9 @@ from assent.http.public.checkout import Checkout
 from assent.http.public.pages import POLL_HEADER, Pages, TipForm, is_browser, unpaid_reply
 from assent.http.public.passes import macaroon, read_macaroon, url_safe
 from cluster.errors import ClusterError, StateError, UsageError
-from cluster.features.channels.protocol.receivable import Shortfall
+from cluster.features.channels.protocol.clients.receivable import Shortfall
 from cluster.features.channels.protocol.unstored import MAX_COMMENT_CHARS
-from taproot import bolt11
+from taproot.lightning import bolt11
 from taproot.spend import Invoice
 
 __all__ = ["PAGES", "WELL_KNOWN", "Address"]

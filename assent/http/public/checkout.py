@@ -14,7 +14,7 @@ from assent.events import Progress
 from assent.http.failures import RequestFailed
 from assent.http.public.fair_limit import FairLimit
 from cluster.errors import ClusterError, StateError
-from cluster.features.channels.protocol.receivable import Shortfall
+from cluster.features.channels.protocol.clients.receivable import Shortfall
 from taproot.spend import Invoice
 
 __all__ = ["Checkout", "Seller"]

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from assent._client.deliveries.store import DeliveryStore, Position
 from assent._client.keeping import NotKept
-from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payment_state.events.event_log import EventLog, WalletEvent
 from assent._client.store_gate import StoreGate, says_not_paid
 from cluster.errors import StateError
 

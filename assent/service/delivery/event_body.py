@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from msgspec import json
 
-from assent._client.payment_state.event_log import WalletEvent
+from assent._client.payment_state.events.event_log import WalletEvent
 
 __all__ = ["event_body"]
 

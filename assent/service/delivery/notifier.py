@@ -8,10 +8,10 @@ from collections.abc import Callable
 
 from assent._client.deliveries.posting import NotDelivered
 from assent._client.deliveries.store import DeliveryStore
-from assent._client.payment_state.event_log import EventType, WalletEvent
+from assent._client.payment_state.events.event_log import EventType, WalletEvent
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment
 from assent._client.settings.service_config import NotifyConfig
 from assent._client.store_gate import StoreGate
 from assent.events import ignore

@@ -14,7 +14,7 @@ import time
 
 from assent._client.deliveries.posting import NotDelivered, Poster
 from assent._client.deliveries.store import DeliveryStore, Postponed
-from assent._client.payment_state.event_log import WalletEvent
+from assent._client.payment_state.events.event_log import WalletEvent
 from assent._client.settings.service_config import WebhookConfig
 from assent._client.store_gate import StoreGate
 from assent.service.delivery.backlog import READ_AHEAD, Backlog, Warn, now_ms

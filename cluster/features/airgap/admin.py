@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from functools import partial
 
-from cluster.admin.replies import BundleJobStatus
-from cluster.admin.requests import GetBundleJob, StartBundleJob
-from cluster.admin.verbs import Controlled, Proof, Verb, query
+from cluster.admin.control.replies import BundleJobStatus
+from cluster.admin.control.requests import GetBundleJob, StartBundleJob
+from cluster.admin.control.verbs import Controlled, Proof, Verb, query
 from cluster.errors import StateError, UsageError
 from cluster.features.airgap.signer import ReserveHandler
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.messages.codec import BadMessage, decode, encode
-from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.signer.node.node import Node
 
 __all__ = ["AIR_GAP"]

@@ -10,7 +10,7 @@ from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Kind, OrderEntry
-from cluster.protocol.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
+from cluster.protocol.messages.spending.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.policies.policies import PolicyHandler
 from cluster.signer.node.requests.ticket import Ticket

@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.features.audit.budget_model import layers
+from cluster.features.audit.budgets.budget_model import layers
+from cluster.features.audit.budgets.tiers import ways_to_approve
 from cluster.features.audit.losses import missing_records
 from cluster.features.audit.members import check_members
 from cluster.features.audit.nonces import signed_subject
@@ -22,9 +23,8 @@ from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
 from cluster.features.audit.signers import check_finals
-from cluster.features.audit.tiers import ways_to_approve
 from cluster.protocol.board.statements import check_signed, may_write, parse
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
 from cluster.protocol.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
 from cluster.protocol.records.journal import (

@@ -17,9 +17,7 @@ from cluster.protocol.members.dealing_statements import Certified, Contributed
 from cluster.protocol.members.lies import rival_acknowledgements
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import is_share_link
-from cluster.protocol.messages.members import Link, NodeSignature
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.messages.changes.members import Link, NodeSignature
 from cluster.protocol.records.members import (
     LinkRecord,
     LinkSigned,
@@ -27,6 +25,8 @@ from cluster.protocol.records.members import (
     ShareDealt,
     StatementRecord,
 )
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.heads import QuarantineRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 
 

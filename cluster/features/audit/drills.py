@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, open_inner
-from cluster.protocol.messages.drills import DrillNonces, DrillOrder, DrillPsigs
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.drills import DrillSigned
+from cluster.protocol.messages.spending.drills import DrillNonces, DrillOrder, DrillPsigs
+from cluster.protocol.records.signer.drills import DrillSigned
 from cluster.protocol.requests.drills import challenge, round_id
 from cluster.protocol.wallets.scheme import Blame, Signer
 from cluster.protocol.wallets.wallet import Wallet

@@ -20,8 +20,7 @@ from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, Message, header_of
 from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Kind, Status
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.records.channel_payments import PaymentBooked
-from cluster.protocol.records.clocks import BootRecord
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import (
     CharterRecord,
@@ -32,6 +31,7 @@ from cluster.protocol.records.journal import (
     RequestRecord,
     SignedRecord,
 )
+from cluster.protocol.records.signer.clocks import BootRecord
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Signed
 from cluster.protocol.roster.roster import digest

@@ -24,11 +24,11 @@ from cluster.features.audit.recoveries import (
 )
 from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
-from cluster.protocol.records.clocks import ClockRecord, CutOffRecord, PeersHeardRecord
 from cluster.protocol.records.deletions import Gaps
-from cluster.protocol.records.heads import LineageRecord, PeerHeads, QuarantineRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Head, record_hash
+from cluster.protocol.records.signer.clocks import ClockRecord, CutOffRecord, PeersHeardRecord
+from cluster.protocol.records.signer.heads import LineageRecord, PeerHeads, QuarantineRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 
 _ROUTINE = (PeerHeads, ClockRecord, PeersHeardRecord, CutOffRecord)

@@ -20,15 +20,15 @@ from cluster.io.settings.payees import with_payee
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.statements import check_signed, parse
 from cluster.protocol.inputs.proposed_payees import list_item
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage, decode
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeListsProposed, ChangeProposed, ConsentRecord
 from cluster.protocol.records.journal import PolicyListsRecord, PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.carried_changes import carried
-from cluster.protocol.requests.payee_proposals import Action
-from cluster.protocol.requests.policy_changes import Terms, missing_consents, rule_of
+from cluster.protocol.requests.changes.carried_changes import carried
+from cluster.protocol.requests.changes.payee_proposals import Action
+from cluster.protocol.requests.changes.policy_changes import Terms, missing_consents, rule_of
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 from policy.comparing.diff import Direction, compare

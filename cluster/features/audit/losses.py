@@ -12,7 +12,7 @@ from cluster.features.audit.report import Result, no_database
 from cluster.features.audit.run import Run
 from cluster.protocol.messages.hello import Hello
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.heads import LineageRecord, QuarantineRecord
+from cluster.protocol.records.signer.heads import LineageRecord, QuarantineRecord
 
 
 def lost_boots(run: Run, identity: bytes) -> frozenset[bytes]:

@@ -19,8 +19,8 @@ from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.inherited import inherited_changes
 from cluster.protocol.members.statements import link_id
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import BadMessage, header_of
-from cluster.protocol.messages.members import Link
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.members import (
     LinkRecord,

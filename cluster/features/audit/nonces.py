@@ -16,8 +16,8 @@ from cluster.features.audit.report import Finding, Result
 from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import Kind, Nonces, Order, PartialSignatures
-from cluster.protocol.records.drills import DrillSigned
 from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.signer.drills import DrillSigned
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.scheme import Blame, Signer

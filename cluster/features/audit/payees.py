@@ -17,17 +17,23 @@ from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_ends import Decisions
 from cluster.protocol.board.statements import check_signed, may_write, parse
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeReport, PayeeState
 from cluster.protocol.messages.codec import BadMessage
-from cluster.protocol.messages.payees import PayeeReport, PayeeState
 from cluster.protocol.records.board import StatementKept
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payees import PayeeStatement, ProposalEnded
-from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_proposals import ACTIONS, UNCHANGED, Action, demands_of, needs_owner
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
+from cluster.protocol.records.signer.payees import PayeeStatement, ProposalEnded
+from cluster.protocol.requests.changes.consenters import may_send
+from cluster.protocol.requests.changes.payee_proposals import (
+    ACTIONS,
+    UNCHANGED,
+    Action,
+    demands_of,
+    needs_owner,
+)
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.protocol.roster.roster import Roster
 from policy.comparing.diff import Direction, compare
 from policy.profile.change_rule import ChangeRule

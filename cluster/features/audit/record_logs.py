@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.log import GENESIS, Body, Head, Record, record_hash
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.table import read
 
 

@@ -13,10 +13,7 @@ from dataclasses import dataclass
 from cluster.features.audit.messages import Stated
 from cluster.features.audit.record_logs import RecordLog
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.channel_payments import PaymentBooked
-from cluster.protocol.records.clocks import BootRecord, ClockRecord, RecoveredRecord
-from cluster.protocol.records.drills import DrillSigned
-from cluster.protocol.records.heads import LineageRecord, PeerHeads, QuarantineRecord
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import (
     ClosedRecord,
     FinalRecord,
@@ -24,6 +21,9 @@ from cluster.protocol.records.journal import (
     RequestRecord,
     SignedRecord,
 )
+from cluster.protocol.records.signer.clocks import BootRecord, ClockRecord, RecoveredRecord
+from cluster.protocol.records.signer.drills import DrillSigned
+from cluster.protocol.records.signer.heads import LineageRecord, PeerHeads, QuarantineRecord
 
 SIGNATURES = (SignedRecord, DrillSigned, PaymentBooked)
 """The records that a node must not write from a log that may be old."""

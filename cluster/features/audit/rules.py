@@ -6,13 +6,13 @@ from dataclasses import replace
 
 from cluster.features.audit.answers import every_record
 from cluster.features.audit.approvals import every_approval
+from cluster.features.audit.budgets.spending import every_budget
 from cluster.features.audit.ends import every_end
 from cluster.features.audit.heads import every_head
 from cluster.features.audit.nonces import every_nonce
 from cluster.features.audit.report import Progress, Report, Result
 from cluster.features.audit.run import Run
 from cluster.features.audit.signers import missing_quorum
-from cluster.features.audit.spending import every_budget
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 _OF_RECORDED_SIGNATURES = frozenset({"N3", "N4", "N6"})

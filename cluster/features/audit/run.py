@@ -27,11 +27,10 @@ from cluster.protocol.members.copies import all_time_roster, verified_history, w
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import Body as StatementBody
 from cluster.protocol.members.statements import read_statement
+from cluster.protocol.messages.changes.members import Link, Statement
 from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
 from cluster.protocol.messages.kinds import Heartbeat, Kind, SignedMessage
-from cluster.protocol.messages.members import Link, Statement
 from cluster.protocol.messages.transcripts import Transcript
-from cluster.protocol.records.heads import PeerHeads
 from cluster.protocol.records.journal import (
     FinalRecord,
     PolicyListsRecord,
@@ -41,6 +40,7 @@ from cluster.protocol.records.journal import (
     UsedRecord,
 )
 from cluster.protocol.records.members import LinkRecord
+from cluster.protocol.records.signer.heads import PeerHeads
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.roster.roster import Roster

@@ -10,7 +10,7 @@ from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.protocol.members.copies import verified_history, wallets_ever
 from cluster.protocol.members.history import History
 from cluster.protocol.members.share_chain import is_share_link
-from cluster.protocol.messages.members import Link
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.wallets.wallet import Wallet
 

@@ -16,8 +16,8 @@ from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run, Session
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.heads import LineageRecord, PeerHead, PeerHeads
 from cluster.protocol.records.journal import FinalRecord, JudgedRecord, SignedRecord
+from cluster.protocol.records.signer.heads import LineageRecord, PeerHead, PeerHeads
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Signed, Subject
 from cluster.protocol.wallets.routes import Route

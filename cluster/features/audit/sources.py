@@ -8,11 +8,9 @@ from cluster.features.audit.record_logs import ChainFile, RecordLog
 from cluster.features.audit.recoveries import SIGNATURES
 from cluster.protocol.members.copies import verified_history
 from cluster.protocol.members.history import History
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import BadMessage, decode, header_of, open_inner
 from cluster.protocol.messages.kinds import SignedMessage
-from cluster.protocol.messages.members import Link
-from cluster.protocol.records.clocks import BootRecord
-from cluster.protocol.records.heads import PeerDoubted, PeerHeads, QuarantineRecord
 from cluster.protocol.records.journal import (
     CharterRecord,
     ComplaintRecord,
@@ -21,6 +19,8 @@ from cluster.protocol.records.journal import (
     RosterRecord,
 )
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.clocks import BootRecord
+from cluster.protocol.records.signer.heads import PeerDoubted, PeerHeads, QuarantineRecord
 from cluster.protocol.roster.roster import Roster, RosterError
 
 

@@ -9,7 +9,7 @@ from cluster.protocol.machine.parts import Pace, Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.channels import ChannelHostRecord, ChannelItemRecord
+from cluster.protocol.records.channel.channels import ChannelHostRecord, ChannelItemRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet

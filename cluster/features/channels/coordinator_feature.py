@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.verbs import Controlled
+from cluster.admin.control.verbs import Controlled
 from cluster.coordinator.coordinator import Coordinator
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.step import Now

@@ -6,9 +6,9 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from cluster.admin.channel_requests import ApproveChannels, ApproveExit, ApproveHost, GetMemberNeeds
-from cluster.admin.status_replies import Alarm
-from cluster.admin.verbs import Controlled, Proof, Result, Verb
+from cluster.admin.control.channel_requests import ApproveChannels, ApproveExit, ApproveHost, GetMemberNeeds
+from cluster.admin.control.status_replies import Alarm
+from cluster.admin.control.verbs import Controlled, Proof, Result, Verb
 from cluster.errors import StateError, UsageError
 from cluster.protocol.machine.parts import Feature, Part
 from cluster.protocol.machine.step import Now
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 def _offer_keygen(node: Node) -> Part:
     def load_rules() -> ChannelKeygen | None:
         with suppress(ImportError, StateError), node.parts.guard():
-            from cluster.features.channels.signer import keygen as channel_keygen
+            from cluster.features.channels.signer.setup import keygen as channel_keygen
 
             return channel_keygen
         return None

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from cluster.admin.oracle_replies import OracleShown, OracleView
-from cluster.admin.status_replies import Alarm
+from cluster.admin.control.oracle_replies import OracleShown, OracleView
+from cluster.admin.control.status_replies import Alarm
 from cluster.features.oracles.signer.part import oracles_of
 from cluster.features.oracles.signer.views import OracleStatus, ViewStatus
 from cluster.protocol.machine.step import Now
-from cluster.protocol.records.oracles import ORACLE_CONFLICT
+from cluster.protocol.records.signer.oracles import ORACLE_CONFLICT
 from cluster.signer.node.node import Node
 from policy.judging import tags
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from cluster.admin.policies import oracles_to_check, texts_in, wallet_named, weighed, with_wallet_ids
-from cluster.admin.replies import OraclesAsked
-from cluster.admin.requests import AskOracles
-from cluster.admin.status_replies import Alarm
-from cluster.admin.verbs import Controlled, Proof, Result, Verb
+from cluster.admin.control.replies import OraclesAsked
+from cluster.admin.control.requests import AskOracles
+from cluster.admin.control.status_replies import Alarm
+from cluster.admin.control.verbs import Controlled, Proof, Result, Verb
+from cluster.admin.policy.policies import oracles_to_check, texts_in, wallet_named, weighed, with_wallet_ids
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node

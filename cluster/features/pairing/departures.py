@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from cluster.features.pairing.protocol.set_ups import COMPANY, SET_UPS, SPARE, TILL
 from cluster.features.pairing.ready_policies import Ready, address_of, payee_names, rebuilt
-from cluster.protocol.messages.device_notes import DeviceNote, NotedPolicy
+from cluster.protocol.messages.changes.device_notes import DeviceNote, NotedPolicy
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import sats
 

@@ -8,8 +8,8 @@ from dataclasses import replace as with_fields
 
 from msgspec.structs import replace
 
-from cluster.admin.member_reviews import ChangeReview
-from cluster.admin.resharing_replies import NodeChange, Risk
+from cluster.admin.control.resharing_replies import NodeChange, Risk
+from cluster.admin.members.member_reviews import ChangeReview
 from cluster.features.pairing.departures import Rules, choices_text, departures, rules_in_notes, unconfirmed
 from cluster.features.pairing.protocol.admission.policies import combined_digest
 from cluster.features.pairing.protocol.tiers import Tiers
@@ -17,7 +17,7 @@ from cluster.features.pairing.ready_policies import has_ranges, recognised
 from cluster.protocol.members.holders import epoch_after
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NewNode
-from cluster.protocol.messages.device_notes import Device, DeviceNote, NotedPolicy
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote, NotedPolicy
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.noted_policy import noted_policy
 from cluster.signer.node.node import Node

@@ -19,7 +19,7 @@ from cluster.features.pairing.protocol.tiers import Tiers, with_tiers
 from cluster.io.settings.amount_edits import with_figures
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.named_amounts import named_amounts
-from cluster.protocol.messages.device_notes import DeviceNote, NotedPayees, NotedPolicy
+from cluster.protocol.messages.changes.device_notes import DeviceNote, NotedPayees, NotedPolicy
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.noted_policy import noted_figures, noted_policy
 from policy.profile.named_wallets import wallet_of

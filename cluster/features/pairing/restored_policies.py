@@ -9,7 +9,7 @@ from cluster.errors import ClusterError
 from cluster.features.pairing.ready_policies import rebuilt
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.messages.device_notes import DeviceNote
+from cluster.protocol.messages.changes.device_notes import DeviceNote
 from cluster.protocol.records.log import NO_WALLET, Record
 from cluster.protocol.records.members import NoteKept
 from cluster.protocol.records.table import note

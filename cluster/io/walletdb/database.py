@@ -19,7 +19,7 @@ from cluster.io.walletdb import schema, transactions
 from cluster.io.walletdb.scans import ALL_SCRIPTS, Scans
 from cluster.io.walletdb.scripts import WatchedScripts
 from cluster.io.walletdb.sqlite_file import SqliteFile
-from cluster.protocol.records.payment_terms import OnChain
+from cluster.protocol.records.client.payment_terms import OnChain
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, PublicWallet, WalletPath
 from taproot.wallet import BRANCHES

@@ -11,7 +11,7 @@ from cluster.errors import ConfigError
 from cluster.io.walletdb.backend_config import BackendConfig, NodeBackend
 from cluster.io.walletdb.backends import nodes_of
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.payment_terms import OnChain
+from cluster.protocol.records.client.payment_terms import OnChain
 
 
 class MempoolWatcher:

@@ -16,8 +16,8 @@ from cluster.io.presence import exists
 from cluster.io.walletdb.bip329 import OUTPOINT, LabelFile, LabelImport
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.schema import TRACE_SOURCES
+from cluster.protocol.records.client.own import LabelRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.own import LabelRecord
 from taproot import Coin, OutPoint, address_to_script, script_to_address
 
 _TABLES = """

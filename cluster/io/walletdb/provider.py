@@ -18,10 +18,10 @@ from cluster.io.state_store.config import address_of
 from cluster.io.state_store.protocol import StoreUnavailable
 from policy.profile.wording import sats
 from taproot import Invoice, Network, PublicWallet, Swap, address_to_script
-from taproot.invoices import read_invoice
 from taproot.leaves import LEAF_VERSION
+from taproot.lightning.invoices import read_invoice
+from taproot.lightning.swaps import index_for, prove, refund_key
 from taproot.spend import MIN_LOOP_BLOCKS, LoopTerms
-from taproot.swaps import index_for, prove, refund_key
 
 if TYPE_CHECKING:
     from cluster.io.state_store.http_connection import HttpConnection
@@ -182,7 +182,7 @@ def ask_reverse(
 
     The provider's scripts are not read, since its address must be the one that the terms give.
     """
-    from taproot.reverse_swaps import reverse_lockup
+    from taproot.lightning.reverse_swaps import reverse_lockup
 
     amount_sats, payment_hash, claim_key = asked
     keys = {"preimageHash": payment_hash.hex(), "claimPublicKey": claim_key.hex()}

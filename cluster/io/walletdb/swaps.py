@@ -13,9 +13,9 @@ from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.provider import Report
 from cluster.io.walletdb.swap_history import StoredSwap, SwapHistory, locked_by
 from taproot import Invoice, Swap
-from taproot.invoices import NotProven
-from taproot.swap_fields import MOST_RECEIPTS
-from taproot.swaps import lockup_of, preimage_in, read_swap, write_swap
+from taproot.lightning.invoices import NotProven
+from taproot.lightning.swap_fields import MOST_RECEIPTS
+from taproot.lightning.swaps import lockup_of, preimage_in, read_swap, write_swap
 
 __all__ = ["StoredSwap", "Swaps", "locked_by"]
 

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.policies import OUTLASTS_MS, PolicyChange, PolicyEnded
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.policies import OUTLASTS_MS, PolicyChange, PolicyEnded
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.requests.changes.consenters import may_send
+from cluster.protocol.requests.changes.policy_changes import Terms
 from policy.profile.change_rule import ChangeRule
 
 

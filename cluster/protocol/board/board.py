@@ -14,7 +14,7 @@ from cluster.protocol.board.table import CLIENTS, REPORTED, RULES, Sort
 from cluster.protocol.machine.pacing import RateLimit, rate_limits
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import NEVER, NoBody, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, NoBody, SignedStatement, Statement, StatementKind
 from cluster.protocol.messages.codec import BadMessage, encode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.board import STATEMENT, StatementKept

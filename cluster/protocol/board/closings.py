@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.closing import Refusal, Refused
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.spending.closing import Refusal, Refused
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 

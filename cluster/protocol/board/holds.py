@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.holds import HoldBody, HoldKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.holds import HoldBody, HoldKind
 
 _ENDING = (StatementKind.RELEASE, StatementKind.HOLD)
 

@@ -8,7 +8,7 @@ from cluster.protocol.board.backlog import Backlog
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.table import Sort
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff, RateLimit
-from cluster.protocol.messages.board import MAX_ROUND, Round, RoundAnswer, SignedStatement
+from cluster.protocol.messages.changes.board import MAX_ROUND, Round, RoundAnswer, SignedStatement
 from curve import tagged_hash
 
 _ROUND_BYTES = 256 * 1024

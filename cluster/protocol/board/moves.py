@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.protocol.board.board import Board
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.wallets.wallet import Wallet
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.protocol.board.statements import parse
 from cluster.protocol.machine.parts import Part
-from cluster.protocol.messages.device_notes import SignedNote
+from cluster.protocol.messages.changes.device_notes import SignedNote
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import NoteKept

@@ -13,10 +13,10 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.inputs.proposed_payees import is_descriptor
 from cluster.protocol.inputs.text import name_key
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import PayeeReport
-from cluster.protocol.requests.destinations_shown import WalletNames
-from cluster.protocol.requests.payee_proposals import ACTIONS, NO_PROPOSER, Action, check_proposal
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeReport
+from cluster.protocol.requests.changes.destinations_shown import WalletNames
+from cluster.protocol.requests.changes.payee_proposals import ACTIONS, NO_PROPOSER, Action, check_proposal
 from taproot import Network
 
 _REPLIES = (StatementKind.CONSENT, StatementKind.LOWERING_CONSENT, StatementKind.CANCELLATION)

@@ -12,15 +12,21 @@ from msgspec.structs import replace
 
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.inputs.proposed_payees import scripts_of
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.changed_parts import ChangedPart
-from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import (
+    Demand,
+    PayeeReport,
+    PayeeState,
+    ProposedAmounts,
+    ProposedPayee,
+)
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payees import LIFE_MS
-from cluster.protocol.requests.amount_changes import amount_keys
-from cluster.protocol.requests.consenters import may_send, roles_of
-from cluster.protocol.requests.destinations_shown import WalletNames
-from cluster.protocol.requests.payee_proposals import (
+from cluster.protocol.records.signer.payees import LIFE_MS
+from cluster.protocol.requests.changes.amount_changes import amount_keys
+from cluster.protocol.requests.changes.consenters import may_send, roles_of
+from cluster.protocol.requests.changes.destinations_shown import WalletNames
+from cluster.protocol.requests.changes.payee_proposals import (
     ACTIONS,
     AHEAD_MS,
     DISALLOWED,

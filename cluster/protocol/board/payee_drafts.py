@@ -11,14 +11,14 @@ from cluster.protocol.board.payee_book import PayeeBook
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_names import payees_named
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import MAX_ADDRESSES, PayeeState, ProposedAmounts, ProposedPayee
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.payees import MAX_ADDRESSES, PayeeState, ProposedAmounts, ProposedPayee
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.amount_changes import check_parts, is_lowering
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, Action, check_proposal, lacks_consents
+from cluster.protocol.requests.changes.amount_changes import check_parts, is_lowering
+from cluster.protocol.requests.changes.payee_proposals import MAX_OPEN, Action, check_proposal, lacks_consents
 from curve import tagged_hash
 from policy.profile.named_wallets import NamedWallet
 from taproot import Network

@@ -10,11 +10,11 @@ from cluster.protocol.board.payee_book import PayeeBook
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.statements import Kept, parse, statement_id
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import PayeeReport, PayeeState
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeReport, PayeeState
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
+from cluster.protocol.records.signer.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
 from policy.budget.elapsed import Moment
 
 _DATE_SLACK_MS = 60_000

@@ -10,9 +10,9 @@ from cluster.protocol.board.board import Board
 from cluster.protocol.inputs.proposed_payees import check_name
 from cluster.protocol.inputs.text import name_key
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeName, PayeeState
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.payees import PayeeName, PayeeState
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.wallets.charter import Charter
 from curve import tagged_hash

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable, Iterator
 from cluster.protocol.board.payee_book import PayeeBook
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor
-from cluster.protocol.messages.payees import Demand, PayeeReport, PayeeState
+from cluster.protocol.messages.changes.payees import Demand, PayeeReport, PayeeState
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.amount_changes import AmountChange, WalletShape, amount_changes
-from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.destinations_shown import wallet_shown
-from cluster.protocol.requests.payee_proposals import (
+from cluster.protocol.requests.changes.amount_changes import AmountChange, WalletShape, amount_changes
+from cluster.protocol.requests.changes.consenters import may_send
+from cluster.protocol.requests.changes.destinations_shown import wallet_shown
+from cluster.protocol.requests.changes.payee_proposals import (
     DISALLOWED,
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,

@@ -9,7 +9,7 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.table import RECEIPTED
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 
 
 def sign_receipts(board: Board) -> None:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
-from cluster.protocol.messages.board import Statement, StatementKind
-from cluster.protocol.messages.rejections import PAYEE_HASH_BYTES, Rejected
+from cluster.protocol.messages.changes.board import Statement, StatementKind
+from cluster.protocol.messages.changes.rejections import PAYEE_HASH_BYTES, Rejected
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 

@@ -8,7 +8,7 @@ from functools import lru_cache
 from msgspec import Struct
 
 from cluster.protocol.board.table import RULES, Rule, Sort
-from cluster.protocol.messages.board import NEVER, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, SignedStatement, Statement, StatementKind
 from cluster.protocol.messages.codec import STATEMENT_PURPOSE, BadMessage, decode, verify_signature
 from cluster.protocol.roster.roster import ROLES, Roster
 from curve import tagged_hash

@@ -13,7 +13,7 @@ from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.parts import Pace, Part
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import MAX_ROUND, NEVER, BoardMessage, Round, RoundAnswer
+from cluster.protocol.messages.changes.board import MAX_ROUND, NEVER, BoardMessage, Round, RoundAnswer
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import KINDS, Header, Kind
 

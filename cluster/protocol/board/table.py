@@ -7,14 +7,14 @@ from enum import IntEnum
 
 from msgspec import Struct
 
-from cluster.protocol.messages.board import NoBody, StatementKind
-from cluster.protocol.messages.closing import Refusal, Refused
-from cluster.protocol.messages.device_notes import MAX_NOTE_BYTES, SignedNote
-from cluster.protocol.messages.holds import HoldBody
-from cluster.protocol.messages.payees import PayeeName, PayeeReport, ProposedAmounts, ProposedPayee
-from cluster.protocol.messages.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
-from cluster.protocol.messages.rejections import Rejected
-from cluster.protocol.messages.tags import WithdrawnPayment
+from cluster.protocol.messages.changes.board import NoBody, StatementKind
+from cluster.protocol.messages.changes.device_notes import MAX_NOTE_BYTES, SignedNote
+from cluster.protocol.messages.changes.holds import HoldBody
+from cluster.protocol.messages.changes.payees import PayeeName, PayeeReport, ProposedAmounts, ProposedPayee
+from cluster.protocol.messages.changes.policies import CHANGE_LIFE_MS, PolicyChange, PolicyEnded
+from cluster.protocol.messages.changes.rejections import Rejected
+from cluster.protocol.messages.changes.tags import WithdrawnPayment
+from cluster.protocol.messages.spending.closing import Refusal, Refused
 
 DAY_MS = 86_400_000
 MIB = 1024 * 1024

@@ -10,8 +10,8 @@ from contextlib import suppress
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.policies import PolicyEnded
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.policies import PolicyEnded
 from cluster.protocol.messages.states import ChangeState
 
 _END = StatementKind.POLICY_END

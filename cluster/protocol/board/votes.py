@@ -9,12 +9,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cluster.protocol.board.statements import check_signed, parse
-from cluster.protocol.messages.activity import ActivityEntry
-from cluster.protocol.messages.board import SignedStatement
+from cluster.protocol.messages.changes.board import SignedStatement
+from cluster.protocol.messages.changes.rejections import Rejected
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
-from cluster.protocol.messages.rejections import Rejected
-from cluster.protocol.messages.signing import SignerWait
+from cluster.protocol.messages.spending.activity import ActivityEntry
+from cluster.protocol.messages.spending.signing import SignerWait
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import check_person_about, read_person, read_verdict
 from cluster.protocol.requests.subject import Subject

@@ -14,9 +14,9 @@ from cluster.protocol.members.lies import contradictions, false_copies, lies_in,
 from cluster.protocol.members.roster_store import RECORD_KINDS, RosterStore
 from cluster.protocol.members.share_chain import ShareEpoch, is_share_link
 from cluster.protocol.members.statements import Countdown, Proposal, Vote, read_statement, statement_id
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.members import Link
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import LinkRecord, StatementRecord
 from cluster.protocol.records.table import read

@@ -19,8 +19,8 @@ from cluster.protocol.members.history import History
 from cluster.protocol.members.lies import contradictions, false_copies, lies_in, rival_acknowledgements
 from cluster.protocol.members.statements import Countdown, Proposal, Vote, read_statement, statement_id
 from cluster.protocol.members.targets import Target
+from cluster.protocol.messages.changes.members import Statement
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.members import Statement
 from cluster.protocol.messages.types import Bytes32, Code
 from cluster.protocol.roster.roster import Roster, check_roster
 from cluster.protocol.wallets.backup import Links

@@ -11,11 +11,11 @@ from cluster.protocol.evidence.oracles import OracleEvidence
 from cluster.protocol.evidence.proof import Evidence
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.members.statements import NodeProposal, read_statement
+from cluster.protocol.messages.changes.members import Link, Statement
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.kinds import SignedMessage
-from cluster.protocol.messages.members import Link, Statement
 from cluster.protocol.messages.oracles import Attested
-from cluster.protocol.records.oracles import ORACLE_CONFLICT
+from cluster.protocol.records.signer.oracles import ORACLE_CONFLICT
 from cluster.protocol.wallets.backup import Backup
 
 __all__ = [

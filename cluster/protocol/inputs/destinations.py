@@ -11,7 +11,7 @@ from cluster.protocol.inputs.amounts import agreed_sats
 from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from policy.profile.wording import msats, shown, shown_in_ascii
 from taproot import Invoice, Network, address_to_script, read_payee
-from taproot.invoices import NotProven, is_lightning, is_offer, read_invoice
+from taproot.lightning.invoices import NotProven, is_lightning, is_offer, read_invoice
 from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import PaymentLink, is_link, read_link
 
@@ -86,7 +86,7 @@ def check_has_amount(invoice: Invoice) -> None:
 
 def invoice_to_pay(text: str, network: Network, msat: int | None) -> Invoice:
     """Parse as `parse_invoice`. An invoice without an amount gets `msat` or its link's. Two amounts must agree."""
-    from taproot.invoice_amounts import with_amount  # imported late: most payments go to an address
+    from taproot.lightning.invoice_amounts import with_amount  # imported late: most payments go to an address
 
     invoice = parse_invoice(text, network)
     link_sats = None if invoice.amount_msat or not is_link(text) else read_link(text).sats

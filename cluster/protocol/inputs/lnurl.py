@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cluster.errors import UsageError
-from taproot import bolt11
+from taproot.lightning import bolt11
 
 __all__ = ["Lnurl", "check_kind", "is_lnurl", "read_lnurl"]
 

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 
 from cluster.errors import UsageError
 from policy.profile.wording import shown_in_ascii
-from taproot.invoices import is_lightning
+from taproot.lightning.invoices import is_lightning
 from taproot.uri import is_link
 
 __all__ = ["check_unlike", "may_be_label", "unclear_name"]

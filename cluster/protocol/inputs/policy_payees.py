@@ -6,7 +6,7 @@ from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import offer_typed, read_policy_payee
 from policy.profile.wording import sats
 from taproot import Network, offer_of
-from taproot.offers import Offer, read_offer
+from taproot.lightning.offers import Offer, read_offer
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = ["check_grant_sum", "grant_total", "read_grant_payee"]

@@ -11,11 +11,11 @@ from cluster.protocol.inputs.destinations import parse_link, payee_name, read_de
 from cluster.protocol.inputs.lnurl import Lnurl, is_lnurl, read_lnurl
 from curve import tagged_hash
 from taproot import Invoice, Network
-from taproot.invoices import NotProven, is_offer
+from taproot.lightning.invoices import NotProven, is_offer
 from taproot.uri import PaymentLink, is_link, read_link
 
 if TYPE_CHECKING:
-    from taproot.offers import Offer
+    from taproot.lightning.offers import Offer
 
 __all__ = ["Source", "linked_source", "names_source", "read_source"]
 
@@ -91,7 +91,7 @@ def _read_bare(text: str, network: Network) -> Source:
         ):  # a name that is cut would hide its domain from the approvers
             raise UsageError("this address is too long to store; ask for an invoice", code="invalid-lnurl")
         return Source(tagged_hash("assent/payment/lnurl", lnurl.text.encode()), lnurl.shown, lnurl)
-    from taproot.offers import read_offer  # imported late: few payees are offers
+    from taproot.lightning.offers import read_offer  # imported late: few payees are offers
 
     try:
         offer = read_offer(text, network)

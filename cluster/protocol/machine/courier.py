@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, header_of
 from cluster.protocol.messages.kinds import NO_ID, Kind
-from cluster.protocol.messages.offline import BundleAsk, BundleReply, Outcome
+from cluster.protocol.messages.spending.offline import BundleAsk, BundleReply, Outcome
 
 _BEST_FIRST = tuple(Outcome)
 

@@ -26,9 +26,9 @@ from cluster.protocol.members.exchange import (
 )
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import statement_id
+from cluster.protocol.messages.changes.members import Held, Members, OtherRelease, WalletProof
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Header, Kind
-from cluster.protocol.messages.members import Held, Members, OtherRelease, WalletProof
 from cluster.protocol.messages.release import RELEASE, mismatch_text
 from cluster.protocol.records.members import LinkRecord
 

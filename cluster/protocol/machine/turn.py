@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
-from cluster.protocol.messages.board import SignedStatement, Statement
+from cluster.protocol.messages.changes.board import SignedStatement, Statement
 from cluster.protocol.messages.codec import Message, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Body, Kind, SignedMessage
 from cluster.protocol.records.log import NO_WALLET, Head, Record

@@ -20,7 +20,7 @@ from cluster.protocol.members.dealing_statements import (
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import ShareEpoch, wrapped
 from cluster.protocol.members.targets import Target
-from cluster.protocol.messages.members import Link, Statement
+from cluster.protocol.messages.changes.members import Link, Statement
 from frost.reshare import (
     Contribution,
     ReshareProposal,

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from cluster.protocol.members.exchange import Offer, catalogue, lacking
 from cluster.protocol.members.roster_store import RosterStore
-from cluster.protocol.messages.members import Held, Members
+from cluster.protocol.messages.changes.members import Held, Members
 
 
 def members_for(

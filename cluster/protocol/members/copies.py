@@ -15,9 +15,9 @@ from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.quorum import counted_signatures, majority
 from cluster.protocol.members.share_chain import ShareChain
 from cluster.protocol.members.statements import NodeEdits
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.members import Link
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import LinkRecord

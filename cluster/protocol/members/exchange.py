@@ -27,8 +27,7 @@ from cluster.protocol.members.statements import (
     statement_id,
 )
 from cluster.protocol.members.statements import Body as StatementBody
-from cluster.protocol.messages.codec import Identity, decode, encode
-from cluster.protocol.messages.members import (
+from cluster.protocol.messages.changes.members import (
     MAX_INVENTORY,
     MAX_SENT_LINKS,
     MAX_SENT_STATEMENTS,
@@ -38,6 +37,7 @@ from cluster.protocol.messages.members import (
     Statement,
     WalletProof,
 )
+from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LinkRecord, RosterSplit, StatementRecord
 from cluster.protocol.roster.roster import RosterError

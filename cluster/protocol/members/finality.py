@@ -10,7 +10,7 @@ from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.history import History, id_of
 from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.members.statements import link_id
-from cluster.protocol.messages.members import Link
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.records.members import LinkSigned
 from cluster.protocol.roster.roster import RosterError
 

@@ -24,7 +24,7 @@ from cluster.protocol.members.statements import (
     statement_id,
 )
 from cluster.protocol.members.targets import Target, first_target
-from cluster.protocol.messages.members import MAX_LINKS, Link, NodeSignature
+from cluster.protocol.messages.changes.members import MAX_LINKS, Link, NodeSignature
 from cluster.protocol.roster.roster import NodeEntry, Roster, RosterError
 
 

@@ -19,8 +19,8 @@ from cluster.protocol.members.statements import (
     proposal_of,
 )
 from cluster.protocol.members.targets import MAX_NUMBER_STEP, highest_number
+from cluster.protocol.messages.changes.members import MAX_STATEMENT_BYTES
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import MAX_STATEMENT_BYTES
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.origin import Origin
 

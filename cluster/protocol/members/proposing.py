@@ -15,8 +15,8 @@ from cluster.protocol.members.statements import (
     Vote,
     proposal_of,
 )
+from cluster.protocol.messages.changes.members import MAX_LINKS, MAX_STATEMENT_BYTES
 from cluster.protocol.messages.codec import Identity, decode, encode
-from cluster.protocol.messages.members import MAX_LINKS, MAX_STATEMENT_BYTES
 
 
 class ChangeOpen(ValueError):

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from cluster.protocol.members.epoch import Epoch, with_members
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.changes.members import Link, WalletProof
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import Link, WalletProof
 from cluster.protocol.roster.roster import Roster, RosterError
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter, check_charter

@@ -25,8 +25,8 @@ from cluster.protocol.members.statements import (
     read_statement,
     statement_id,
 )
+from cluster.protocol.messages.changes.members import Statement
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import Statement
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import CharterRecord, RosterRecord, WalletRecord
 from cluster.protocol.records.log import Body, Record

@@ -12,7 +12,7 @@ from functools import cached_property
 
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.targets import Target
-from cluster.protocol.messages.members import Link, Statement
+from cluster.protocol.messages.changes.members import Link, Statement
 from cluster.protocol.roster.roster import Holders, RosterError
 from frost import ThresholdInfo, validate_threshold_info
 from frost.reshare import KeyEpoch, ReshareLink, ReshareProposal, follow

@@ -14,8 +14,8 @@ from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
 from cluster.protocol.members.dealing_statements import Dealing
+from cluster.protocol.messages.changes.members import NodeSignature, Statement
 from cluster.protocol.messages.codec import Identity, encode
-from cluster.protocol.messages.members import NodeSignature, Statement
 from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
 from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
 from cluster.protocol.wallets.origin import Origin

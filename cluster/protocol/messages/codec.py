@@ -16,7 +16,7 @@ from msgspec import Struct
 from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
-from cluster.protocol.messages.board import SignedStatement, Statement
+from cluster.protocol.messages.changes.board import SignedStatement, Statement
 from cluster.protocol.messages.kinds import (
     KINDS,
     MAX_MESSAGE_BYTES,

@@ -13,7 +13,6 @@ from enum import IntEnum
 
 from msgspec import Struct
 
-from cluster.protocol.messages.activity import Activity, ActivityQuery
 from cluster.protocol.messages.blocks import (
     BlockPiece,
     BlockQuery,
@@ -23,34 +22,28 @@ from cluster.protocol.messages.blocks import (
     ProofsAnswer,
     ProofsQuery,
 )
-from cluster.protocol.messages.board import BoardMessage
+from cluster.protocol.messages.changes.board import BoardMessage
+from cluster.protocol.messages.changes.freezes import (
+    FreezeReceipt,
+    FreezeRelay,
+    FreezeRequest,
+    RunningFreezes,
+)
+from cluster.protocol.messages.changes.members import Members
+from cluster.protocol.messages.changes.policies import PolicyChange, PolicyConsent, PolicyEnded
+from cluster.protocol.messages.changes.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.stored_payees import (
+    StoredAddition,
+    StoredAmounts,
+    StoredRemoval,
+    StoredReply,
+    StoredReport,
+)
+from cluster.protocol.messages.changes.tags import EarlierRequest
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.clocks import ClockAsk, ClockRelay, ClockReply
-from cluster.protocol.messages.closing import CloseReceipt, CloseRelay, CloseRequest
-from cluster.protocol.messages.drills import (
-    DrillFinal,
-    DrillNonces,
-    DrillOrder,
-    DrillPropose,
-    DrillPsigs,
-    DrillRequest,
-)
-from cluster.protocol.messages.dry_runs import DryRunRelay, DryRunReply
-from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest, RunningFreezes
 from cluster.protocol.messages.heads import Beats, HeadAsk, HeadRelay, HeadReply, Heartbeat, WalletBeat
-from cluster.protocol.messages.held import (
-    HeldAsk,
-    HeldFinal,
-    HeldList,
-    HeldParts,
-    HeldReply,
-    HeldRequest,
-    HeldWallet,
-    HeldWalletId,
-)
 from cluster.protocol.messages.hello import Hello, WalletState
-from cluster.protocol.messages.instructions import Instruction
-from cluster.protocol.messages.intent import Intent
 from cluster.protocol.messages.keygen import (
     KeygenCertificate,
     KeygenConsent,
@@ -62,15 +55,6 @@ from cluster.protocol.messages.keygen import (
     KeygenStart,
     RecoveryAck,
 )
-from cluster.protocol.messages.members import Members
-from cluster.protocol.messages.offline import (
-    Bundle,
-    BundleAnswer,
-    BundleAsk,
-    BundleReply,
-    Reserve,
-    Reserved,
-)
 from cluster.protocol.messages.oracles import (
     AttestationsAnswer,
     AttestationsQuery,
@@ -78,7 +62,38 @@ from cluster.protocol.messages.oracles import (
     CoinsQuery,
     OracleOffer,
 )
-from cluster.protocol.messages.people import (
+from cluster.protocol.messages.spending.activity import Activity, ActivityQuery
+from cluster.protocol.messages.spending.closing import CloseReceipt, CloseRelay, CloseRequest
+from cluster.protocol.messages.spending.drills import (
+    DrillFinal,
+    DrillNonces,
+    DrillOrder,
+    DrillPropose,
+    DrillPsigs,
+    DrillRequest,
+)
+from cluster.protocol.messages.spending.dry_runs import DryRunRelay, DryRunReply
+from cluster.protocol.messages.spending.held import (
+    HeldAsk,
+    HeldFinal,
+    HeldList,
+    HeldParts,
+    HeldReply,
+    HeldRequest,
+    HeldWallet,
+    HeldWalletId,
+)
+from cluster.protocol.messages.spending.instructions import Instruction
+from cluster.protocol.messages.spending.intent import Intent
+from cluster.protocol.messages.spending.offline import (
+    Bundle,
+    BundleAnswer,
+    BundleAsk,
+    BundleReply,
+    Reserve,
+    Reserved,
+)
+from cluster.protocol.messages.spending.people import (
     ApproverReply,
     OpenList,
     OpenRequest,
@@ -86,13 +101,7 @@ from cluster.protocol.messages.people import (
     PersonRelay,
     WalletShown,
 )
-from cluster.protocol.messages.policies import (
-    PolicyChange,
-    PolicyConsent,
-    PolicyEnded,
-)
-from cluster.protocol.messages.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
-from cluster.protocol.messages.signing import (
+from cluster.protocol.messages.spending.signing import (
     LARGE_VERDICT_BYTES,
     MAX_CODES,
     MAX_FINAL_BYTES,
@@ -117,16 +126,8 @@ from cluster.protocol.messages.signing import (
     Verdict,
     Withdraw,
 )
+from cluster.protocol.messages.spending.swaps import SwapsAsk, SwapsRelay, SwapsReply
 from cluster.protocol.messages.status import NodeStatus, Status, StatusQuery
-from cluster.protocol.messages.stored_payees import (
-    StoredAddition,
-    StoredAmounts,
-    StoredRemoval,
-    StoredReply,
-    StoredReport,
-)
-from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
-from cluster.protocol.messages.tags import EarlierRequest
 from cluster.protocol.messages.types import (
     MAX_NODES,
     MAX_NOTE_CHARS,

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Heartbeat, Kind, SignedMessage, Verdict
-from cluster.protocol.messages.signing import SMALL_VERDICT_BYTES
+from cluster.protocol.messages.spending.signing import SMALL_VERDICT_BYTES
 
 KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 """The kinds of message that contain their sender's log head."""

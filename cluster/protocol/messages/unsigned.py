@@ -13,8 +13,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
+from cluster.protocol.messages.changes.members import Members
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.types import Bytes16, Bytes32
 
 UNSIGNED = b"assent/unsigned/v1".ljust(64, b"\0")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 
-from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recognition
+from cluster.protocol.messages.spending.payee_facts import OtherPayee, PayeeStatus, Recognition
 
 __all__ = ["agreed_by_two"]
 

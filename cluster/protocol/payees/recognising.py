@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from cluster.protocol.inputs.likeness import address_looks, name_looks
-from cluster.protocol.messages.payee_facts import (
+from cluster.protocol.messages.spending.payee_facts import (
     MAX_CLAIM_CHARS,
     MAX_PAYEE_BYTES,
     ClaimedName,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recognition
+from cluster.protocol.messages.spending.payee_facts import OtherPayee, PayeeStatus, Recognition
 from taproot import Network, payee_text
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.board import SignedStatement
+from cluster.protocol.messages.changes.board import SignedStatement
 from cluster.protocol.messages.types import Millis
 from cluster.protocol.records.log import Body
 

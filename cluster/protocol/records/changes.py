@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from cluster.protocol.messages.changes.policies import ProfileText
 from cluster.protocol.messages.kinds import Bytes32, Code, Count, Millis, SignedMessage
-from cluster.protocol.messages.policies import ProfileText
 from cluster.protocol.records.log import Body
 
 Payees = tuple[tuple[Bytes32, bytes], ...]

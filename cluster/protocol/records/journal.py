@@ -9,6 +9,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.protocol.messages.changes.policies import ProfileText
 from cluster.protocol.messages.kinds import (
     Ack,
     Bytes32,
@@ -22,7 +23,6 @@ from cluster.protocol.messages.kinds import (
     SignerPart,
     TaskSignatures,
 )
-from cluster.protocol.messages.policies import ProfileText
 from cluster.protocol.records.changes import Payees
 from cluster.protocol.records.log import Body
 

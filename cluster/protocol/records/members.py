@@ -6,8 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.protocol.messages.device_notes import SignedNote
-from cluster.protocol.messages.members import Link, Statement
+from cluster.protocol.messages.changes.device_notes import SignedNote
+from cluster.protocol.messages.changes.members import Link, Statement
 from cluster.protocol.messages.types import Bytes32, Count, Millis
 from cluster.protocol.records.log import Body
 

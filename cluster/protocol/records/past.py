@@ -12,8 +12,8 @@ from typing import Protocol
 from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.messages.codec import BadMessage, header_of, stored_message
 from cluster.protocol.messages.kinds import Request, SignedMessage
-from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
-from cluster.protocol.records.channels import ChannelHtlcsRecord, ChannelItemRecord, HostPaymentRecord
+from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
+from cluster.protocol.records.channel.channels import ChannelHtlcsRecord, ChannelItemRecord, HostPaymentRecord
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ClosedRecord,
@@ -24,9 +24,9 @@ from cluster.protocol.records.journal import (
     SignedRecord,
 )
 from cluster.protocol.records.log import Body, Head, Record
-from cluster.protocol.records.payees_paid import PayeesPaid
-from cluster.protocol.records.precedents import ApprovalRecord
-from cluster.protocol.records.swaps import SwapLocked, SwapRecord
+from cluster.protocol.records.signer.payees_paid import PayeesPaid
+from cluster.protocol.records.signer.precedents import ApprovalRecord
+from cluster.protocol.records.signer.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.records.tags import TagsSigned
 from curve import tagged_hash

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.board import SignedStatement, Statement
+from cluster.protocol.messages.changes.board import SignedStatement, Statement
+from cluster.protocol.messages.changes.rejections import Rejected
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.rejections import Rejected
 from cluster.protocol.messages.types import Bytes32, Millis
 from cluster.protocol.records.log import Body
 

@@ -17,8 +17,8 @@ from cluster.protocol.records.changes import (
     ChangeProposed,
     ConsentRecord,
 )
-from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
-from cluster.protocol.records.channels import (
+from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
+from cluster.protocol.records.channel.channels import (
     ChannelAddressRecord,
     ChannelCloseDue,
     ChannelEntryRecord,
@@ -36,27 +36,7 @@ from cluster.protocol.records.channels import (
     HostNamed,
     HostPaymentRecord,
 )
-from cluster.protocol.records.clocks import (
-    BootRecord,
-    ClockCorrected,
-    ClockRecord,
-    CutOffRecord,
-    HourRecord,
-    PeersHeardRecord,
-    RecoveredRecord,
-    SpendsMoved,
-)
-from cluster.protocol.records.drills import DrillPassed, DrillSigned
-from cluster.protocol.records.freezes import FreezeIssued, FreezeMoved, FreezeReceived
-from cluster.protocol.records.heads import (
-    LineageRecord,
-    PeerDoubted,
-    PeerHeads,
-    PeerTrusted,
-    QuarantineRecord,
-)
 from cluster.protocol.records.held import SessionRecord, WalletHeld
-from cluster.protocol.records.holds import HoldRestored, HoldSettled, PolicyAmended
 from cluster.protocol.records.journal import (
     AddressRecord,
     AnswerRecord,
@@ -118,20 +98,50 @@ from cluster.protocol.records.offline import (
     StatementsWanted,
     StopsLacked,
 )
-from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
-from cluster.protocol.records.payees_paid import PayeesPaid
-from cluster.protocol.records.precedents import (
+from cluster.protocol.records.rejections import RejectionEnded, RejectionLifted, RejectionRecord
+from cluster.protocol.records.signer.clocks import (
+    BootRecord,
+    ClockCorrected,
+    ClockRecord,
+    CutOffRecord,
+    HourRecord,
+    PeersHeardRecord,
+    RecoveredRecord,
+    SpendsMoved,
+)
+from cluster.protocol.records.signer.drills import DrillPassed, DrillSigned
+from cluster.protocol.records.signer.freezes import FreezeIssued, FreezeMoved, FreezeReceived
+from cluster.protocol.records.signer.heads import (
+    LineageRecord,
+    PeerDoubted,
+    PeerHeads,
+    PeerTrusted,
+    QuarantineRecord,
+)
+from cluster.protocol.records.signer.holds import HoldRestored, HoldSettled, PolicyAmended
+from cluster.protocol.records.signer.oracles import FollowedFrom, OracleConflict
+from cluster.protocol.records.signer.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
+from cluster.protocol.records.signer.payees_paid import PayeesPaid
+from cluster.protocol.records.signer.precedents import (
     ApprovalRecord,
     KeptReplyRecord,
     KeptVerdictRecord,
     RefusalRecord,
 )
-from cluster.protocol.records.rejections import RejectionEnded, RejectionLifted, RejectionRecord
-from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
+from cluster.protocol.records.signer.shadows import (
+    ShadowDifference,
+    ShadowEnded,
+    ShadowListsRecord,
+    ShadowRecord,
+)
+from cluster.protocol.records.signer.sources import (
+    ChainFactsRecord,
+    ChainSeen,
+    RefusedSpend,
+    UnrequestedSpend,
+)
+from cluster.protocol.records.signer.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.snapshots import DELETION, HistoryDeleted, SnapshotRecord
-from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
-from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.tags import TAG_KINDS
 
 KINDS: dict[str, type[Body]] = {
@@ -278,8 +288,8 @@ _NAMES = {body: kind for kind, body in KINDS.items()}
 @cache
 def all_kinds() -> dict[str, type[Body]]:
     """Return `KINDS` together with the kinds of a client's payments, which a signing node never loads."""
-    from cluster.protocol.records.payments import RECORD_KINDS
-    from cluster.protocol.records.writers import WRITER_KINDS
+    from cluster.protocol.records.client.payments import RECORD_KINDS
+    from cluster.protocol.records.client.writers import WRITER_KINDS
 
     return KINDS | RECORD_KINDS | WRITER_KINDS
 

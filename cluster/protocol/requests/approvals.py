@@ -22,7 +22,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     Verdict,
 )
-from cluster.protocol.messages.signing import verdict_limit
+from cluster.protocol.messages.spending.signing import verdict_limit
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter
 from policy.quorum import Conditions

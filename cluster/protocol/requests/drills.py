@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.drills import DrillRequest, DrillRound
-from cluster.protocol.messages.offline import Drilled
+from cluster.protocol.messages.spending.drills import DrillRequest, DrillRound
+from cluster.protocol.messages.spending.offline import Drilled
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.scheme import Blame, Signer

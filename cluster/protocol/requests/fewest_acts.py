@@ -16,7 +16,7 @@ from math import comb
 from msgspec import structs
 
 from cluster.protocol.messages.kinds import Decision, Verdict
-from cluster.protocol.messages.signing import NO_REPORT, Report, SignerWait
+from cluster.protocol.messages.spending.signing import NO_REPORT, Report, SignerWait
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.messages.status import AirGap
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS, conditions_of

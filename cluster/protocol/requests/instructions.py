@@ -6,8 +6,8 @@ An instruction has the form of a message so that an unlocked terminal can have i
 from __future__ import annotations
 
 from cluster.protocol.messages.codec import BadMessage, Identity, open_inner, seal_message
-from cluster.protocol.messages.instructions import Instruction
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind, SignedMessage
+from cluster.protocol.messages.spending.instructions import Instruction
 
 __all__ = ["is_instruction", "sign_instruction"]
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, open_inner
-from cluster.protocol.messages.intent import Intent, Outpoint, Payment
 from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
+from cluster.protocol.messages.spending.intent import Intent, Outpoint, Payment
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 from policy.judging.intents import Intent as Intended

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.payee_facts import MAX_CLAIM_CHARS, ClaimedName
-from cluster.protocol.messages.signing import MAX_PSBT_BYTES
+from cluster.protocol.messages.spending.payee_facts import MAX_CLAIM_CHARS, ClaimedName
+from cluster.protocol.messages.spending.signing import MAX_PSBT_BYTES
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 
 _SEPARATOR = " | "

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from cluster.protocol.messages.changes.freezes import FREEZE_LIFE_MS, FreezeRequest
 from cluster.protocol.messages.codec import BadMessage, open_inner
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeRequest
 from cluster.protocol.messages.kinds import Header, Kind, SignedMessage
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.protocol.roster.roster import Roster

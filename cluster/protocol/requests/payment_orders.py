@@ -13,7 +13,7 @@ from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
-from taproot.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice
+from taproot.lightning.invoices import MAX_ORDERED_CHARS, NotProven, read_invoice
 from taproot.spend import ChannelPayment, LoopTerms, Spend, spend_of_payment
 
 MAGIC = b"lnpay\xff"
@@ -67,13 +67,13 @@ def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
     """Return the spend that an order asks of a wallet, and its spend id. Raise BadRequest if it is invalid."""
     if channel_spec(wallet.charter) is None:
         raise BadRequest("payment-order", "this wallet has no channels; pay the invoice with a swap")
-    from taproot.invoice_amounts import with_amount  # imported late: most nodes have no channels
+    from taproot.lightning.invoice_amounts import with_amount  # imported late: most nodes have no channels
 
     order = read_order(content)
     try:
         invoice = with_amount(read_invoice(order.invoice, wallet.public.network), order.msat)
         if order.loop is not None:
-            from taproot.reverse_swaps import reverse_lockup  # imported late: few wallets loop out
+            from taproot.lightning.reverse_swaps import reverse_lockup  # imported late: few wallets loop out
 
             reverse_lockup(order.loop, invoice.payment_hash)
     except NotProven as bad:

@@ -13,7 +13,7 @@ from typing import Literal
 
 from msgspec import structs
 
-from cluster.protocol.messages.signing import RoleCount
+from cluster.protocol.messages.spending.signing import RoleCount
 from cluster.protocol.requests.still_needed import Act
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.channel_wallet import channel_quorum

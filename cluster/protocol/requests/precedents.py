@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Literal
 
 from msgspec import Struct
 
-from cluster.protocol.messages.closing import Refused
-from cluster.protocol.messages.signing import MAX_TOLD_REFUSALS, MAX_TOLD_SECONDS, PayeeRefused
+from cluster.protocol.messages.spending.closing import Refused
+from cluster.protocol.messages.spending.signing import MAX_TOLD_REFUSALS, MAX_TOLD_SECONDS, PayeeRefused
 from policy.profile.lock_words import HEIGHT_WARNING
 from policy.profile.values import carries_only_data
 from taproot import Spend, SpendOutput

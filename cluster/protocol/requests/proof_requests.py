@@ -46,7 +46,7 @@ def write_claim(claim: Claim) -> bytes:
 
     Raise BadRequest if its text may not be signed.
     """
-    from taproot.message_text import text_fault  # imported late: few machines see a proof
+    from taproot.messages.message_text import text_fault  # imported late: few machines see a proof
 
     if (fault := text_fault(claim.text)) is not None:
         raise BadRequest("proof-text", fault)

@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.kinds import Final, SignedMessage
+from cluster.protocol.messages.spending.activity import ActivityEntry
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.requests.proof_requests import is_proof
 

@@ -9,6 +9,7 @@ from itertools import pairwise
 
 from msgspec import Struct
 
+from cluster.protocol.messages.changes.tags import Tags
 from cluster.protocol.messages.codec import BadMessage, Message, encode
 from cluster.protocol.messages.kinds import (
     MAX_INPUTS,
@@ -20,8 +21,7 @@ from cluster.protocol.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.messages.tags import Tags
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
 from cluster.protocol.requests.notes import names_fit
@@ -153,7 +153,7 @@ class Subject:
     def _tasks_by(self, leaf: Leaf | None) -> tuple[SigningTask, ...]:
         if self.proof is None:
             return signing_tasks(self.psbt, self.spend, self.wallet.public, leaf)
-        from taproot.message_proofs import proof_tasks  # imported late: few machines see a proof
+        from taproot.messages.message_proofs import proof_tasks  # imported late: few machines see a proof
 
         return proof_tasks(self.proof, self.wallet.public, leaf)
 
@@ -249,7 +249,7 @@ class Subject:
         with _as_bad_request():
             if self.proof is None:
                 return finish_transaction(self.spend, tasks, signed.signatures)
-            from taproot.message_proofs import proof_witnesses
+            from taproot.messages.message_proofs import proof_witnesses
 
             return write_witnesses(proof_witnesses(self.wallet.public, tasks, signed.signatures))
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from cluster.protocol.messages.changes.device_notes import DeviceNote, SignedNote
 from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, Identity, decode, encode, verify_signature
-from cluster.protocol.messages.device_notes import DeviceNote, SignedNote
 from cluster.protocol.roster.roster import Roster
 
 _PURPOSE = b"device note\x00"

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 import msgspec
 
+from cluster.protocol.messages.changes.device_notes import SignedNote
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.device_notes import SignedNote
 from curve import tagged_hash
 
 MAX_LINES = 512

@@ -8,9 +8,9 @@ from typing import Annotated
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from cluster.protocol.messages.changes.members import MAX_LINKS, Link
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import Ack
-from cluster.protocol.messages.members import MAX_LINKS, Link
 from cluster.protocol.messages.types import MAX_NODES, Count
 from cluster.protocol.roster.public_part import HOST_KEYS
 from cluster.protocol.roster.roster import NameOrNone, NodeEntry, Roster, RosterError, check_roster

@@ -9,8 +9,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import Link
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED, newer_data_text
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channel_lines, rules_in
 from cluster.protocol.wallets.backup_codes import BackupError, checksum

@@ -9,8 +9,8 @@ from typing import Annotated
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from cluster.protocol.messages.changes.device_notes import SignedNote
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.messages.kinds import Ack
 from cluster.protocol.messages.types import MAX_NODES, Count
 from cluster.protocol.wallets import backup_codes

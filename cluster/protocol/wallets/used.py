@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.protocol.messages.held import HeldWalletId
+from cluster.protocol.messages.spending.held import HeldWalletId
 from cluster.protocol.wallets.charter import Charter
 
 

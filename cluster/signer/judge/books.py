@@ -14,11 +14,11 @@ from functools import reduce
 
 from msgspec import structs
 
-from cluster.protocol.records.clocks import SpendsMoved
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, coin_mark, payee_mark
-from cluster.protocol.records.sources import UnrequestedSpend
+from cluster.protocol.records.signer.clocks import SpendsMoved
+from cluster.protocol.records.signer.sources import UnrequestedSpend
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import Holders
 from policy.budget.book import Book

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cluster.protocol.records.freezes import FreezeMoved, FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.freezes import FreezeMoved, FreezeReceived
 from cluster.protocol.roster.roster import Roster
 from policy.profile.wording import remaining
 

@@ -13,10 +13,10 @@ from msgspec import Struct
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.kinds import NO_ID, Decision
-from cluster.protocol.messages.signing import NO_REPORT, Report, SignerWait
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.messages.spending.signing import NO_REPORT, Report, SignerWait
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.requests.precedents import EarlierRefusal
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet

@@ -5,7 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from cluster.protocol.messages.device_notes import MAX_FIGURES, WORD, NotedPayees, NotedPolicy, NotedRange
+from cluster.protocol.messages.changes.device_notes import (
+    MAX_FIGURES,
+    WORD,
+    NotedPayees,
+    NotedPolicy,
+    NotedRange,
+)
 from policy.profile.profile import Profile
 from policy.profile.windows import Velocity
 

@@ -15,14 +15,14 @@ from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import NO_ID, Decision
-from cluster.protocol.records.channel_payments import BookingRecord
-from cluster.protocol.records.clocks import RecoveredRecord, SpendsMoved
+from cluster.protocol.records.channel.channel_payments import BookingRecord
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.clocks import RecoveredRecord, SpendsMoved
+from cluster.protocol.records.signer.sources import UnrequestedSpend
 from cluster.protocol.records.snapshots import SnapshotRecord
-from cluster.protocol.records.sources import UnrequestedSpend
 from cluster.protocol.requests.bad_request import VOID_REQUESTS
 from cluster.protocol.requests.intents import intended
 from cluster.protocol.requests.precedents import BINDS_MS

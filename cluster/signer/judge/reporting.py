@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import islice
 
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.signing import (
+from cluster.protocol.messages.spending.signing import (
     MAX_TOLD_COUNT,
     MAX_TOLD_OUTPUTS,
     MAX_TOLD_PEOPLE,

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.protocol.messages.holds import HoldKind
-from cluster.protocol.records.holds import HoldRestored, HoldSettled
+from cluster.protocol.messages.changes.holds import HoldKind
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import Resumed, Suspended
+from cluster.protocol.records.signer.holds import HoldRestored, HoldSettled
 
 POLICY_OUTDATED = "policy-outdated"
 """The alarm code for a restored node that lacks a policy which its owner has set."""

@@ -10,7 +10,12 @@ from dataclasses import dataclass
 
 from cluster.protocol.messages.kinds import MAX_CODES, Decision
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
+from cluster.protocol.records.signer.shadows import (
+    ShadowDifference,
+    ShadowEnded,
+    ShadowListsRecord,
+    ShadowRecord,
+)
 from cluster.signer.judge.profiles import ReadPolicy
 from policy.judging.facts import Facts
 from policy.judging.opening_hours import judge_open

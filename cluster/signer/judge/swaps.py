@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, invoice_mark, swaps_mark
+from cluster.protocol.records.signer.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
-from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
 from policy.judging.facts import Facts
 from policy.judging.swapping import ended_swaps
 from taproot import OutPoint, Spend
-from taproot.swaps import write_swap
+from taproot.lightning.swaps import write_swap
 
 
 class NodeSwaps:

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.records.channel_payments import PaymentBooked
-from cluster.protocol.records.clocks import (
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import NodeJoined, SeatTaken
+from cluster.protocol.records.signer.clocks import (
     BootRecord,
     ClockCorrected,
     ClockRecord,
@@ -12,10 +15,7 @@ from cluster.protocol.records.clocks import (
     RecoveredRecord,
     SpendsMoved,
 )
-from cluster.protocol.records.journal import SignedRecord
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.members import NodeJoined, SeatTaken
-from cluster.protocol.records.sources import UnrequestedSpend
+from cluster.protocol.records.signer.sources import UnrequestedSpend
 from policy.budget.clock import NO_HOUR, SLACK_MS, ClockReading, Hour, PolicyClock
 from policy.budget.elapsed import Correction, Corrections, Moment
 

@@ -20,6 +20,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.quorum import proof_of
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.changes.members import WalletProof
 from cluster.protocol.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
@@ -30,20 +31,19 @@ from cluster.protocol.messages.kinds import (
     Hello,
     Kind,
 )
-from cluster.protocol.messages.members import WalletProof
-from cluster.protocol.messages.offline import BundleReply
+from cluster.protocol.messages.spending.offline import BundleReply
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.changes import ChangeListsProposed
-from cluster.protocol.records.channel_payments import BookingRecord
-from cluster.protocol.records.clocks import ClockRecord, CutOffRecord
-from cluster.protocol.records.heads import PeerHeads
+from cluster.protocol.records.channel.channel_payments import BookingRecord
 from cluster.protocol.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord
 from cluster.protocol.records.log import NO_ANCHOR, Anchored, Head
 from cluster.protocol.records.log import Body as Entry
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.clocks import ClockRecord, CutOffRecord
+from cluster.protocol.records.signer.heads import PeerHeads
+from cluster.protocol.records.signer.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
+from cluster.protocol.records.signer.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
-from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
-from cluster.protocol.records.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.proof_requests import carries_proof
 from cluster.protocol.roster.roster import Roster

@@ -21,9 +21,9 @@ from cluster.protocol.members.exchange import accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_message
 from cluster.protocol.messages.hello import GREET_BACK, RELEASE_ID
 from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello, Kind
-from cluster.protocol.messages.offline import BundleAsk
-from cluster.protocol.records.clocks import BootRecord, ClockRecord
+from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.signer.clocks import BootRecord, ClockRecord
 from cluster.protocol.records.standing import snapshot_of
 from cluster.protocol.wallets.scheme_table import SCHEMES
 from cluster.signer.judge.chain_report import ChainReport

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind
-from cluster.protocol.records.clocks import CutOffRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.clocks import CutOffRecord
 from cluster.signer.judge.timekeeper import CLOCK_EVERY_MS
 from cluster.signer.peers.heartbeats import LINK_LOST_MS
 from curve import tagged_hash

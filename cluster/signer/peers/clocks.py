@@ -17,7 +17,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, ClockAsk, ClockReply, Kind
-from cluster.protocol.records.clocks import ClockCorrected
+from cluster.protocol.records.signer.clocks import ClockCorrected
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, check_peer, open_relayed
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

@@ -24,12 +24,12 @@ from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import NO_ID, Decision, HeadAsk, HeadReply, Kind, SignedMessage
 from cluster.protocol.messages.statements import read_statement
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.records.channels import ChannelsUnproven
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
-from cluster.protocol.records.heads import LineageRecord, QuarantineRecord
+from cluster.protocol.records.channel.channels import ChannelsUnproven
 from cluster.protocol.records.journal import KeygenSecond
 from cluster.protocol.records.log import NO_ANCHOR, Anchored, Body, Head, Record
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
+from cluster.protocol.records.signer.heads import LineageRecord, QuarantineRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, check_peer, open_relayed
 from cluster.protocol.roster.roster import Roster

@@ -16,8 +16,8 @@ from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, ope
 from cluster.protocol.messages.heads import MAX_WALLETS, TAG_BYTES
 from cluster.protocol.messages.kinds import Beats, Heartbeat, Kind, SignedMessage, WalletBeat
 from cluster.protocol.messages.statements import Statement, read_statement, statement_of
-from cluster.protocol.records.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge

@@ -6,8 +6,8 @@ from collections.abc import Container, Mapping
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.records.clocks import PeersHeardRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.clocks import PeersHeardRecord
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.peers.heartbeats import Peer
 from policy.budget.elapsed import Moment

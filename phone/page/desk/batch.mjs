@@ -3,11 +3,11 @@ import { fiat, money, price } from "../amounts.mjs";
 import { amount, button, card, details, el, facts, field, notice, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { chosenDays, expiry, expiryChoice } from "../views/expiry.mjs";
+import { chosenDays, expiry, expiryChoice } from "../views/wallet/expiry.mjs";
 import { MAX_FILE_BYTES, inBase64 } from "../views/files.mjs";
-import { notices, redraft, sendButton, speeds, whoApproves } from "../views/review.mjs";
-import { claim, coinRows, detailRows, feeRows, totalRow, warnings } from "../views/spend.mjs";
-import { payeeList } from "../views/who.mjs";
+import { notices, redraft, sendButton, speeds, whoApproves } from "../views/wallet/review.mjs";
+import { claim, coinRows, detailRows, feeRows, totalRow, warnings } from "../views/requests/spend.mjs";
+import { payeeList } from "../views/requests/who.mjs";
 import { firstDevice, grouped, moment, visible } from "../words.mjs";
 
 // The reader's own line, which names the row. The catalogue's text for its code would not.

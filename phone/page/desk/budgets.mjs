@@ -2,7 +2,7 @@
 import { button, card, el } from "../dom.mjs";
 import { svg } from "../icons.mjs";
 import { t } from "../text.mjs";
-import { periodOf, quantity, tierTitle } from "../views/limit-words.mjs";
+import { periodOf, quantity, tierTitle } from "../views/rules/limit-words.mjs";
 import { asker, visible } from "../words.mjs";
 
 const MOST = 4;

@@ -1,7 +1,7 @@
 // The members and how their devices are: a card for the overview, and the full list.
 import { button, card, command, el } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { changeBanner } from "../views/members.mjs";
+import { changeBanner } from "../views/settings/members.mjs";
 import { ago, asker, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
 

@@ -2,8 +2,8 @@
 import { hideable, isHidden } from "../amounts.mjs";
 import { address, amount, card, el, facts } from "../dom.mjs";
 import { has, t } from "../text.mjs";
-import { toneOf } from "../views/stages.mjs";
-import { pastPayee } from "../views/who.mjs";
+import { toneOf } from "../views/wallet/stages.mjs";
+import { pastPayee } from "../views/requests/who.mjs";
 import { moment, names, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 

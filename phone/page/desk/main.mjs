@@ -2,8 +2,8 @@
 import { App } from "../app.mjs";
 import { button, command, el, isActing, show } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { channelWallets } from "../views/channels.mjs";
-import { nodeRules } from "../views/node-rules.mjs";
+import { channelWallets } from "../views/wallet/channels.mjs";
+import { nodeRules } from "../views/rules/node-rules.mjs";
 import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
 import { WALLET_VIEWS } from "../views/wallet-views.mjs";
 import { firstDevice } from "../words.mjs";

@@ -2,7 +2,7 @@
 import { choice, el, isActing } from "../dom.mjs";
 import { svg } from "../icons.mjs";
 import { t } from "../text.mjs";
-import { hasChannels } from "../views/channels.mjs";
+import { hasChannels } from "../views/wallet/channels.mjs";
 
 const PATHS = {
   home: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",

@@ -1,8 +1,8 @@
 // What a payee that was just proposed waits for.
 import { address, button, card, el, facts } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { toPayees } from "../views/new-payee.mjs";
-import { onEachDevice, standing, unnamedStops, warningList } from "../views/payee-proposal.mjs";
+import { toPayees } from "../views/rules/new-payee.mjs";
+import { onEachDevice, standing, unnamedStops, warningList } from "../views/rules/payee-proposal.mjs";
 import { names, visible } from "../words.mjs";
 
 export const payeeProposed = (app, proposal) => ({

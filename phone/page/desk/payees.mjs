@@ -1,11 +1,11 @@
 // The known payees: their names, whole addresses, and what this device's rules say of them.
 import { address, button, card, command, el, field, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { upgradeCard } from "../views/limits.mjs";
-import { matchesQuery, nodePolicies } from "../views/node-rules.mjs";
-import { proposalTitle, standing } from "../views/payee-proposal.mjs";
-import { removeButton } from "../views/remove-payee.mjs";
-import { forgetButton } from "../views/send.mjs";
+import { upgradeCard } from "../views/rules/limits.mjs";
+import { matchesQuery, nodePolicies } from "../views/rules/node-rules.mjs";
+import { proposalTitle, standing } from "../views/rules/payee-proposal.mjs";
+import { removeButton } from "../views/rules/remove-payee.mjs";
+import { forgetButton } from "../views/wallet/send.mjs";
 import { firstDevice, grouped, moment, quoted, visible } from "../words.mjs";
 import { pill } from "./entries.mjs";
 import { policyPayeesCard } from "./policy-payees.mjs";

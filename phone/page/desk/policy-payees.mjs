@@ -1,7 +1,7 @@
 // For an approver: the payees in the nodes' rules, as a table.
 import { card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { gaps, payeeListing, removeListed, useLine, waiting } from "../views/node-rules.mjs";
+import { gaps, payeeListing, removeListed, useLine, waiting } from "../views/rules/node-rules.mjs";
 import { visible } from "../words.mjs";
 import { table } from "./table.mjs";
 

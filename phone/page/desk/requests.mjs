@@ -2,13 +2,13 @@
 import { hideable } from "../amounts.mjs";
 import { banner, button, card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { holdings } from "../views/balance.mjs";
-import { proofTitle } from "../views/proof-text.mjs";
-import { precedents } from "../views/spend.mjs";
-import { stillLines } from "../views/still.mjs";
-import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
-import { moreButton, waiting } from "../views/waiting.mjs";
-import { inBrief, reportedPayees } from "../views/who.mjs";
+import { holdings } from "../views/wallet/balance.mjs";
+import { proofTitle } from "../views/requests/proof-text.mjs";
+import { precedents } from "../views/requests/spend.mjs";
+import { stillLines } from "../views/requests/still.mjs";
+import { answerLines, answersIn, answersTo } from "../views/wallet/timeline.mjs";
+import { moreButton, waiting } from "../views/requests/waiting.mjs";
+import { inBrief, reportedPayees } from "../views/requests/who.mjs";
 import { asker, grouped, moment, quoted, visible } from "../words.mjs";
 import { abridged } from "./table.mjs";
 

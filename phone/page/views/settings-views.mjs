@@ -1,20 +1,20 @@
 // The views behind Settings, by name.
-import { backup } from "./backup.mjs";
-import { bring, carried, codes, whither } from "./carry.mjs";
-import { devices } from "./devices.mjs";
-import { newGrant, reviewGrant } from "./grants.mjs";
-import { editLimits, limits, reviewAmounts } from "./limits.mjs";
-import { members, suspend } from "./members.mjs";
-import { membership } from "./membership.mjs";
-import { checkPayee, newPayee } from "./new-payee.mjs";
-import { rulesAndPayees } from "./node-rules.mjs";
-import { change, policy, reviewRules } from "./policy.mjs";
-import { proposal } from "./proposal.mjs";
-import { checkRemoval, removePayee } from "./remove-payee.mjs";
-import { restored } from "./restored.mjs";
-import { frozen, safety } from "./safety.mjs";
-import { shares } from "./shares.mjs";
-import { signed } from "./signed.mjs";
+import { backup } from "./settings/backup.mjs";
+import { bring, carried, codes, whither } from "./requests/carry.mjs";
+import { devices } from "./settings/devices.mjs";
+import { newGrant, reviewGrant } from "./rules/grants.mjs";
+import { editLimits, limits, reviewAmounts } from "./rules/limits.mjs";
+import { members, suspend } from "./settings/members.mjs";
+import { membership } from "./settings/membership.mjs";
+import { checkPayee, newPayee } from "./rules/new-payee.mjs";
+import { rulesAndPayees } from "./rules/node-rules.mjs";
+import { change, policy, reviewRules } from "./rules/policy.mjs";
+import { proposal } from "./rules/proposal.mjs";
+import { checkRemoval, removePayee } from "./rules/remove-payee.mjs";
+import { restored } from "./joining/restored.mjs";
+import { frozen, safety } from "./settings/safety.mjs";
+import { shares } from "./settings/shares.mjs";
+import { signed } from "./wallet/signed.mjs";
 
 export const SETTINGS_VIEWS = {
   backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, restored, safety, shares, signed, suspend, whither,

@@ -1,17 +1,17 @@
 // The everyday views, by name. The phone and the dashboard share them.
-import { alarm } from "./alarm.mjs";
-import { approval, number, overrule } from "./approval.mjs";
-import { channels } from "./channels.mjs";
-import { history } from "./history.mjs";
-import { home } from "./home.mjs";
-import { channelPayment, invoice, newInvoice, noChannel, paidSource, payInvoice } from "./invoices.mjs";
-import { payment } from "./payment.mjs";
-import { proof } from "./proof.mjs";
-import { receive, request } from "./receive.mjs";
-import { bump, cancel } from "./replace.mjs";
-import { overruleDraft, review } from "./review.mjs";
-import { send } from "./send.mjs";
-import { settings, update } from "./settings.mjs";
+import { alarm } from "./requests/alarm.mjs";
+import { approval, number, overrule } from "./requests/approval.mjs";
+import { channels } from "./wallet/channels.mjs";
+import { history } from "./wallet/history.mjs";
+import { home } from "./wallet/home.mjs";
+import { channelPayment, invoice, newInvoice, noChannel, paidSource, payInvoice } from "./wallet/invoices.mjs";
+import { payment } from "./wallet/payment.mjs";
+import { proof } from "./requests/proof.mjs";
+import { receive, request } from "./wallet/receive.mjs";
+import { bump, cancel } from "./wallet/replace.mjs";
+import { overruleDraft, review } from "./wallet/review.mjs";
+import { send } from "./wallet/send.mjs";
+import { settings, update } from "./settings/settings.mjs";
 
 export const WALLET_VIEWS = {
   alarm, approval, bump, cancel, channels, history, home, invoice, number, overrule, payment, proof, receive, request, review, send, settings, update,

@@ -12,7 +12,7 @@ from unittest.mock import patch
 import pytest
 
 from assent.cli.commands import run
-from assent.cli.output import foreign
+from assent.cli.common.output import foreign
 from cluster.errors import StateError, WrongPassphrase
 from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.datadir import DataDir
@@ -440,7 +440,7 @@ def test_a_bug_is_one_line(
     def broken(*_: object) -> None:
         raise ZeroDivisionError("secret things")
 
-    monkeypatch.setattr("assent.cli.setup.read_history", broken)
+    monkeypatch.setattr("assent.cli.by_hand.setup.read_history", broken)
     assert run(["roster", "show", "pass"]) == 1
     out, err = capsys.readouterr()
     assert err.count("\n") == 1

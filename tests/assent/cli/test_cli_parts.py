@@ -19,7 +19,7 @@ from worlds.world import World
 
 from assent._client.backups.backups import read_backup_file
 from assent.log import Log
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.roster.file import read_roster_file, write_roster_file

@@ -5,16 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from assent._client.channels.opening_errors import opening_error
+from assent._client.channels.opening.opening_errors import opening_error
 from assent._device.inbox import lock_times
 from assent._device.policies.allow_payee import AwaitingConsents
-from assent.cli import hints
+from assent.cli.common import hints
 from assent.cli.request_rows import spend_rows
 from cluster.errors import ChainError, NonceError
 from cluster.features.airgap.device import errors
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import Refused
-from cluster.protocol.messages.offline import BundleReply, Outcome
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.protocol.messages.spending.offline import BundleReply, Outcome
 from cluster.protocol.payees.shown import Payment
 from lightning import values
 

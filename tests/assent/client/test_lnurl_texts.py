@@ -6,7 +6,7 @@ import json
 import pytest
 
 from assent._client.lightning.lnurl_fetching import read_texts
-from cluster.protocol.requests.payment_results import PayeeTexts
+from cluster.protocol.requests.service.payment_results import PayeeTexts
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from worlds.renewing import RenewingWorld
 from assent._client.members.roster_stores import known_members, known_roster_store
 from assent._device.directory.locating import RETIRED
 from assent._device.renewal.renewal import delete_retired
-from cluster.admin.member_views import members_shown
+from cluster.admin.members.member_views import members_shown
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir
 from cluster.process import party as parties

@@ -8,7 +8,7 @@ from assent._device.checks.anchor_checks import anchor_problems
 from assent._device.directory.anchors import anchor_beside
 from assent._device.directory.datadir import anchor_path
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 
 
 @pytest.fixture

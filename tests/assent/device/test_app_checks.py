@@ -17,7 +17,7 @@ from cluster.features.phone.gateway.address import GatewayAddress
 from cluster.features.phone.gateway.app_key import AppKey, store_pin
 from cluster.io.storage.datadir import DataDir
 from cluster.main.app_listener import app_listener
-from cluster.process.gateway_config import GatewayConfig, app_gateway_at
+from cluster.process.settings.gateway_config import GatewayConfig, app_gateway_at
 
 KEY, OTHER_KEY = AppKey(b"k" * 32), AppKey(b"o" * 32)
 APP_CHECKS = ["app-address", "app-pin", "app-websocket"]

@@ -147,7 +147,7 @@ def test_the_doctor_finds_a_stopped_node_without_an_anchor(cluster: Cluster) -> 
 
 
 def test_the_node_command_loads_no_recovery_pairing_or_payment_code() -> None:
-    code = "import sys, assent.cli.run; print(*sys.modules)"
+    code = "import sys, assent.cli.by_hand.run; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     workflows = {name for name in loaded.split() if name.startswith(("assent._device.", "assent._client"))}
     modules = {"assent._device.keys.hardened_keys", "assent._device.directory.locating"}

@@ -6,7 +6,7 @@ from worlds.receivers import Shop
 
 from assent._device.members import receivers
 from assent._device.members.vacancies import replacement
-from cluster.admin.member_views import members_shown
+from cluster.admin.members.member_views import members_shown
 from cluster.errors import UsageError
 from cluster.protocol.members.roster_store import RosterStore
 

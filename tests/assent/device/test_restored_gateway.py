@@ -9,8 +9,8 @@ import pytest
 from assent._device.recover import settings
 from assent._device.recover.settings import AppAddressElsewhere, GatewayLeftOut, usable_here
 from cluster.io.transport import own_address
-from cluster.process.config import Config
-from cluster.process.gateway_config import AppGateway, GatewayConfig, app_gateway_at
+from cluster.process.settings.config import Config
+from cluster.process.settings.gateway_config import AppGateway, GatewayConfig, app_gateway_at
 
 HERE, GONE = "192.168.1.20", "192.168.7.7"
 

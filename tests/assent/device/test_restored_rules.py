@@ -28,17 +28,17 @@ from assent._device.policies.tiers import present_choices
 from assent._device.recover.policies import PolicyNotRestored, PolicyOffered
 from assent._device.recover.settings import AsksAsPhone, GatewayLeftOut
 from assent.cli.commands import run
-from assent.cli.status_rows import head_lines
-from cluster.admin.node_facts import heads_facts
+from assent.cli.status.status_rows import head_lines
+from cluster.admin.status.node_facts import heads_facts
 from cluster.errors import ConfigError, StateError
 from cluster.features.pairing.protocol.tiers import Tiers
-from cluster.features.phone.device.recovering import again, papers_of
+from cluster.features.phone.device.joining.recovering import again, papers_of
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, read_config, write_config
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.settings.config import Config, read_config, write_config
+from cluster.process.settings.gateway_config import GatewayConfig
 from cluster.protocol.members.copies import open_backup
-from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.messages.changes.device_notes import Device
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.backup import write_backup

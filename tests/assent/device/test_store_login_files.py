@@ -11,7 +11,7 @@ from assent._device.processes import coordinator
 from assent._device.system_services.needs import _files
 from cluster.io.state_store.config import PostgresLocation
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config, write_config
+from cluster.process.settings.config import Config, write_config
 
 
 def config(role: str, query: str) -> Config:

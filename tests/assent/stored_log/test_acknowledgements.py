@@ -14,7 +14,7 @@ from worlds.stored_clients import Faults, copy_of, standby_of, take_over, turn_o
 import assent
 from assent._client.stored_log.uploader import KeepRequest, Uploader, forget_uploader
 from assent.cli.commands import _assent
-from assent.cli.stored_client import _FOR_THE_WRITER
+from assent.cli.common.stored_client import _FOR_THE_WRITER
 from cluster.io.storage.datadir import DataDir
 
 

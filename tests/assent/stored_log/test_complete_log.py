@@ -7,9 +7,9 @@ from worlds.served import FRIEND, STRANGER
 from worlds.stripped import copy_of, count_records, replace_log, reset, restore_all_but_log, strip
 
 from assent._client.deliveries.store import DeliveryStore, Postponed
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.database.unrecorded import records_of_facts
+from assent._client.payment_state.events.event_log import EventLog
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.unrecorded import records_of_facts
 from assent._client.signing.verdicts import NodeVerdict
 from assent._client.takeover.completing import complete_log
 from assent._client.tokens.tokens import revoke_token

@@ -24,12 +24,12 @@ from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.mark_file import marked_height
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
-from cluster.process.config import Config
-from cluster.process.config_edit import store_state_store
+from cluster.process.settings.config import Config
+from cluster.process.settings.config_edit import store_state_store
 from cluster.protocol.keys.sealed import MINIMUM_COST
 from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.client.own import LabelRecord
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.own import LabelRecord
 from cluster.protocol.records.table import note, read
 
 SEED = Seed(bytes(range(32)))

@@ -14,7 +14,7 @@ from worlds.stripped import copy_of, count_records, reset, restore_all_but_log, 
 
 from assent._client.deliveries import recorded
 from assent._client.deliveries.subscriptions import Subscription
-from assent._client.payment_state.event_log import Change, EventLog, EventType
+from assent._client.payment_state.events.event_log import Change, EventLog, EventType
 from assent._client.settings.service_config import EventFilter, Url, read_service_config, service_file
 from assent._client.takeover.completing import complete_log
 from assent._device.settings.service_settings import configure_service

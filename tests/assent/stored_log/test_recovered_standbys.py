@@ -13,8 +13,8 @@ from assent._device.recover import companions
 from cluster.io.state_store import StoreLoginRefused
 from cluster.io.storage.files import write_private
 from cluster.process import state_mirror
-from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import NO_WALLET, Head, Record
 

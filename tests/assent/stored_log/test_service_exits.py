@@ -36,8 +36,8 @@ from assent.ui.passphrase import Owner
 from cluster.errors import ClusterError
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened
-from cluster.protocol.requests import wallet_payloads as wishes
-from cluster.protocol.requests.phone_requests import open_result
+from cluster.protocol.requests.service import wallet_payloads as wishes
+from cluster.protocol.requests.service.phone_requests import open_result
 
 PENDING = 503, "store-pending"
 TRANSFER = wishes.DraftTransfer((wishes.Payee(FRIEND, 30_000),), rate_kvb=2_000)

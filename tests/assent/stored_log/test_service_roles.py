@@ -19,10 +19,10 @@ from assent._device.processes.processes import is_ready
 from assent._device.processes.program import started
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_state_store
 from cluster.process.control_socket import control_call, process_at
 from cluster.process.party import unseal_seed
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_state_store
 
 
 @contextmanager

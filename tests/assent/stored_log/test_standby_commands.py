@@ -15,7 +15,7 @@ from assent.service.standby import WriterWatch
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.storage.files import write_private
 from cluster.process.party import unseal_seed
-from cluster.protocol.records.moves import Retirement, RetirementRecord
+from cluster.protocol.records.client.moves import Retirement, RetirementRecord
 from cluster.protocol.records.table import note
 
 SECRET = "whsec_" + "A" * 32

@@ -22,7 +22,7 @@ from assent._device.monitoring import health, readings
 from assent._device.stores.client_store_checks import client_store_problems
 from assent.cli import people
 from assent.events import ignore
-from cluster.admin.member_requests import ListMembers
+from cluster.admin.control.member_requests import ListMembers
 from cluster.errors import Refused, Waiting
 from cluster.io.storage.datadir import NEXT_KEY
 from cluster.io.storage.files import write_private

@@ -13,7 +13,7 @@ from assent._device.recover.from_store import store_location
 from cluster.errors import UsageError
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.sealing import HEAD_ROLE
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.process.state_mirror import sealer_of
 
 DOWN = StoreUnavailable.code

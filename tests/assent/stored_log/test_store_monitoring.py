@@ -36,10 +36,10 @@ from assent.service.store_watch import StoreWatch
 from cluster.errors import StateError
 from cluster.io.state_store.config import PostgresLocation
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_state_store
 from cluster.process.party import Party
-from cluster.protocol.records.own import BehindSign
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_state_store
+from cluster.protocol.records.client.own import BehindSign
 
 
 @pytest.fixture(scope="module")

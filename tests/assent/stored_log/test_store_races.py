@@ -18,7 +18,7 @@ from cluster.errors import ClusterError
 from cluster.io.state_store import StoreUnavailable
 from cluster.io.state_store.findings import StoreFault
 from cluster.io.state_store.mark_file import MARK_NAME
-from cluster.protocol.records.own import LabelRecord
+from cluster.protocol.records.client.own import LabelRecord
 from cluster.protocol.records.table import note
 
 DOWN = StoreUnavailable.code
@@ -163,7 +163,7 @@ def test_a_process_does_not_go_on_with_a_store_that_was_left(at):
 
 @pytest.mark.parametrize("is_gone", [True, False])
 def test_the_owner_can_forget_only_a_former_store_that_is_silent(at, monkeypatch, is_gone):
-    monkeypatch.setattr("assent.cli.store.confirmed_by_user", lambda _: False)
+    monkeypatch.setattr("assent.cli.emergency.store.confirmed_by_user", lambda _: False)
     at.faults.is_down = True
     untold = at("client", "store", "leave", "--yes")["untold"]
     at("client", "store", "forget", fails="not-confirmed")

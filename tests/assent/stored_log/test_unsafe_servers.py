@@ -13,9 +13,9 @@ from assent.cli.commands import run
 from cluster.io.state_store.config import PostgresLocation
 from cluster.io.state_store.mark_file import MARK_NAME
 from cluster.io.storage.files import write_private
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_state_store
 from cluster.process.party import unseal_seed
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_state_store
 
 UNSAFE = "state-store-unsafe"
 

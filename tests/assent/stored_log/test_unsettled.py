@@ -11,8 +11,14 @@ from assent._client.tokens.tokens import read_tokens
 from assent.events import ignore
 from cluster.io.storage.files import write_private
 from cluster.process.party import opened
-from cluster.protocol.records.own import BehindSign, ClientBehind, DevicesAllowed, LabelRecord, MissedSpend
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.own import (
+    BehindSign,
+    ClientBehind,
+    DevicesAllowed,
+    LabelRecord,
+    MissedSpend,
+)
+from cluster.protocol.records.client.payments import (
     Origin,
     PaymentKind,
     PaymentOutput,

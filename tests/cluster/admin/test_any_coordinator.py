@@ -14,7 +14,7 @@ from worlds.world import World
 
 from assent._client.client_device import first_client
 from assent._client.settings.chosen_client import choose_client, relay_failure, serving_client
-from cluster.admin.requests import GetWalletCall, StartWalletCall
+from cluster.admin.control.requests import GetWalletCall, StartWalletCall
 from cluster.admin.wallet_relay import ANSWER_MS, NodeCalls
 from cluster.coordinator.remote_services import MAX_SERVICES, OFFER_LIFE_MS
 from cluster.devices.call_taker import MAX_OPEN, CallTaker
@@ -30,13 +30,13 @@ from cluster.protocol.messages.wallet_relay import (
     ServiceOffer,
     WalletRelayReply,
 )
-from cluster.protocol.requests.phone_requests import (
+from cluster.protocol.requests.service.phone_requests import (
     PhoneRequest,
     open_result,
     write_phone_request,
     write_result,
 )
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, Failed, GetOverview, Token
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, Failed, GetOverview, Token
 
 FIRST, HOME, WEB = "node0-coordinator", "node0-client", "web"
 READ, CONFIRM = GetOverview(0), ConfirmDraft(bytes(16))

@@ -14,9 +14,9 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
 from assent._device.approving.approvals import with_fingerprint
+from cluster.admin.control.pending import Matter
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler, proof_of
-from cluster.admin.pending import Matter
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import Decision

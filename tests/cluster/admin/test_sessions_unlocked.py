@@ -9,12 +9,12 @@ import msgspec
 import pytest
 from worlds.terminals import ask_sessions
 
-from cluster.admin.proofs import proof_of
+from cluster.admin.control.proofs import proof_of
 from cluster.admin.sessions import LONGEST_MS, SIGNABLE_KINDS, Sessions, token_digest
 from cluster.errors import AuthenticationError, UsageError
 from cluster.protocol.keys.seed import IdentityKey
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import Statement, StatementKind
+from cluster.protocol.messages.changes.board import Statement, StatementKind
 from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, STATEMENT_PURPOSE, encode, verify_signature
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
 

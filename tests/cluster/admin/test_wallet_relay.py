@@ -10,8 +10,8 @@ from worlds.other_release import greet_as
 from worlds.terminals import ask_sessions
 from worlds.world import World
 
+from cluster.admin.control.requests import GetWalletCall, StartWalletCall, Unlock
 from cluster.admin.node_handler import NodeHandler, proof_of
-from cluster.admin.requests import GetWalletCall, StartWalletCall, Unlock
 from cluster.admin.sessions import Sessions, token_digest
 from cluster.coordinator.wallet_relay import MAX_OPEN
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError, Waiting
@@ -20,8 +20,8 @@ from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request
-from cluster.protocol.requests.wallet_payloads import ConfirmDraft, GetOverview
+from cluster.protocol.requests.service.phone_requests import PhoneRequest, read_phone_request
+from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, GetOverview
 
 
 class Relay:

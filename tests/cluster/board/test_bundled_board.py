@@ -8,7 +8,7 @@ from worlds.boards import sign
 from cluster.features.airgap.coordinator import packing
 from cluster.features.airgap.device.attend import BEHIND
 from cluster.features.airgap.protocol import bundled_board
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import stored_message
 
 STOP = StatementKind.REVOCATION

@@ -7,8 +7,8 @@ from worlds.members import MemberWorld
 from worlds.spends import payment
 from worlds.suppliers import DAY_MS, HOUR_MS
 
-from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.spending.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.records.journal import ClosedRecord
 from cluster.protocol.records.table import read
 from cluster.signer.node.owner_commands import Answer

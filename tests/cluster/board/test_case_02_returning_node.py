@@ -9,8 +9,8 @@ from worlds.stops import DAY_MS, StopWorld
 
 from assent._client.signing.events import NodeDelays
 from assent._client.signing.verdicts import Verdicts
-from assent.cli.status import _lines
-from cluster.admin.requests import GetStatus
+from assent.cli.status.status import _lines
+from cluster.admin.control.requests import GetStatus
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.log import NO_WALLET

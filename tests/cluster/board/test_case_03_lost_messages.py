@@ -6,7 +6,7 @@ from worlds.boards import holders, sign
 from worlds.members import MemberWorld
 from worlds.wire import honest
 
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import Kind
 
 STOP = StatementKind.REVOCATION

@@ -4,8 +4,8 @@ import pytest
 from worlds.absences import come_back
 from worlds.changing import HOUR_MS, OWNER_ALONE, ChangingWorld
 
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.policies import MAX_WAIT_MS
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.policies import MAX_WAIT_MS
 
 DAY_MS = 24 * HOUR_MS
 GUARDED = OWNER_ALONE.replace("24h", "24h, cancel: [guard, role1]")

@@ -4,7 +4,7 @@ import pytest
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, SupplierWorld
 
 from cluster.protocol.board.payee_drafts import Draft
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.payee_proposals import Action
 
 MINUTE_MS = 60_000
 SKEWS = pytest.mark.parametrize(("permit_ms", "stop_ms"), [(9 * MINUTE_MS, 0), (0, -400 * DAY_MS)])

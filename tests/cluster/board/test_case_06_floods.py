@@ -9,7 +9,7 @@ from worlds.members import MemberWorld
 from worlds.spends import payment
 
 from cluster.protocol.board.table import RULES
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 
 STOP = StatementKind.REVOCATION
 DAY_MS = 86_400_000

@@ -8,7 +8,7 @@ from worlds.values import replace
 
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import RULES
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 
 QUOTA = 40
 KIND = StatementKind.REJECTION

@@ -14,12 +14,12 @@ from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, RULE, SupplierWorld
 
 from assent._device.policies.policies import set_at_stopped_node
 from assent.events import ignore
-from cluster.admin.node_facts import heads_facts
+from cluster.admin.status.node_facts import heads_facts
 from cluster.process.party import opened
 from cluster.protocol.board.holds import standing, suspenders
 from cluster.protocol.board.table import RULES
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.holds import HoldKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.holds import HoldKind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.profiles import Texts

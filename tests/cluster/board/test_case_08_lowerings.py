@@ -5,9 +5,9 @@ from worlds.audited_worlds import audit_of, blamed
 from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, SupplierWorld
 from worlds.twins import unlike
 
-from cluster.admin.limit_verbs import _amounts
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import ProposedAmounts
+from cluster.admin.policy.limit_verbs import _amounts
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import ProposedAmounts
 
 HALF, LOW = 50_000_000, 1_000
 BARE = COMPANY[: COMPANY.index("\ntests:")] + "\n"

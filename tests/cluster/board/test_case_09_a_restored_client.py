@@ -23,7 +23,7 @@ from assent.events import ignore
 from assent.service.stops import StopKeeper
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.clocks import ClockRecord
+from cluster.protocol.records.signer.clocks import ClockRecord
 
 NODES = ["node0", "node1", "node2"]
 

@@ -4,7 +4,7 @@ from worlds.absences import come_back
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
 
-from cluster.admin.request_details import approvals_at_node
+from cluster.admin.signing.request_details import approvals_at_node
 from cluster.signer.node.owner_commands import Answer
 
 

@@ -5,7 +5,7 @@ from worlds.boards import authors_of, board_messages, holders, sign
 from worlds.members import MemberWorld
 
 from cluster.protocol.board.table import RECEIPTED, RULES
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import KINDS, Kind
 

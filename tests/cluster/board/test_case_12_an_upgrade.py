@@ -8,13 +8,13 @@ from worlds.changing import HOUR_MS, OWNER_ALONE, ChangingWorld, looser
 from assent.events import ignore
 from assent.service.stops import StopKeeper
 from assent_migrations.policy_messages import consent_in
-from cluster.admin.policies import changes_shown, upgraded_changes
+from cluster.admin.policy.policies import changes_shown, upgraded_changes
 from cluster.process.party import opened
 from cluster.protocol.messages.kinds import Kind, PolicyChange, PolicyConsent
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeProposed, ConsentRecord
+from cluster.protocol.records.client.tokens import TokenRevokedRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
-from cluster.protocol.records.tokens import TokenRevokedRecord
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 

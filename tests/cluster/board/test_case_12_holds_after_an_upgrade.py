@@ -4,8 +4,8 @@ from worlds.holding import HoldingWorld
 from worlds.noting import HOME
 
 from assent_migrations.record_kinds import PolicyMissed
+from cluster.protocol.messages.changes.device_notes import SignedNote
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.device_notes import SignedNote
 from cluster.protocol.records.journal import FrozenRecord, GrantRevoked
 from cluster.protocol.records.log import NO_WALLET, Record
 from cluster.protocol.records.members import Suspended

@@ -4,18 +4,18 @@ from worlds.audited_worlds import audit_of, blamed
 from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, SupplierWorld
 
-from cluster.admin.payee_views import shown_at_node
+from cluster.admin.policy.payee_views import shown_at_node
 from cluster.io.settings.payees import with_payee
-from cluster.protocol.messages.codec import MessageSigner, encode
-from cluster.protocol.messages.kinds import NO_ID, Kind
-from cluster.protocol.messages.stored_payees import (
+from cluster.protocol.messages.changes.stored_payees import (
     StoredAddition,
     StoredAmounts,
     StoredRemoval,
     StoredReply,
     StoredReport,
 )
-from cluster.protocol.records.payees import LIFE_MS, PayeeStatement
+from cluster.protocol.messages.codec import MessageSigner, encode
+from cluster.protocol.messages.kinds import NO_ID, Kind
+from cluster.protocol.records.signer.payees import LIFE_MS, PayeeStatement
 from cluster.protocol.records.table import note
 from curve import tagged_hash
 from taproot import Network, address_to_script

@@ -6,7 +6,7 @@ from worlds.boards import sign
 from worlds.stops import DAY_MS, StopWorld
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 
 STOP = StatementKind.TAG_WITHDRAWAL
 

@@ -9,17 +9,17 @@ from worlds.boards import sign
 from worlds.members import DAY_MS
 from worlds.nodes import NodeWorld
 
-from cluster.admin.app_views import receive_address
-from cluster.admin.requests import GetAddress
+from cluster.admin.control.requests import GetAddress
+from cluster.admin.status.app_views import receive_address
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import UsageError
 from cluster.protocol.board.moves import is_moved, markers
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.board import STATEMENT
+from cluster.protocol.records.client.moves import Retirement, RetirementRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.moves import Retirement, RetirementRecord
 from cluster.protocol.roster.roster import digest
 from cluster.signer.node.owner_commands import Answer, WalletMoved
 

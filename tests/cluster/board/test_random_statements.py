@@ -6,7 +6,7 @@ import pytest
 from worlds.stop_histories import Broken, History
 
 from cluster.protocol.board.sync import BoardSync
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.signer.peers.catch_up import CatchUp
 
 COUNT = int(os.environ.get("ASSENT_BOARD_HISTORIES", "8"))

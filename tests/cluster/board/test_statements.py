@@ -11,9 +11,9 @@ from cluster.protocol.board.backlog import Backlog
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import DAY_MS, RECEIPTED, RULES
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import SignedStatement, StatementKind
+from cluster.protocol.messages.changes.board import SignedStatement, StatementKind
+from cluster.protocol.messages.changes.policies import MAX_WAIT_MS, OUTLASTS_MS
 from cluster.protocol.messages.codec import BadMessage
-from cluster.protocol.messages.policies import MAX_WAIT_MS, OUTLASTS_MS
 from cluster.signer.node.owner_commands import ClockConfirmed
 
 NODES = {"node0", "node1", "node2"}

@@ -5,7 +5,7 @@ from worlds.boards import act
 from worlds.suppliers import COOLDOWN_MS, DAY_MS, SupplierWorld, with_rule
 
 from cluster.protocol.board.vetoes import vouch, vouched_cancellers
-from cluster.protocol.messages.board import NEVER, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, StatementKind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.roster.roster import Roster, Standing
 from cluster.signer.node.owner_commands import Answer

@@ -34,9 +34,8 @@ from cluster.io.transport.connector import LinkState
 from cluster.process import device_connection as client_line
 from cluster.process.device_connection import PersonConnection
 from cluster.protocol.machine.step import Outgoing, Step
-from cluster.protocol.messages.board import Round
+from cluster.protocol.messages.changes.board import Round
 from cluster.protocol.messages.codec import open_message
-from cluster.protocol.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -48,7 +47,14 @@ from cluster.protocol.messages.kinds import (
     OpenList,
     Status,
 )
-from cluster.protocol.records.drills import DrillPassed
+from cluster.protocol.messages.spending.drills import (
+    MAX_ROUNDS,
+    DrillFinal,
+    DrillOrder,
+    DrillPropose,
+    DrillPsigs,
+)
+from cluster.protocol.records.signer.drills import DrillPassed
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.drills import copy_digest
 from cluster.protocol.requests.request_store import max_sessions

@@ -11,9 +11,9 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
-from cluster.coordinator.held_requests import MAX_RESTORE_MESSAGES
-from cluster.coordinator.job import Job, Session
-from cluster.coordinator.sessions import MAX_HELD_SESSIONS, Sessions
+from cluster.coordinator.signing.held_requests import MAX_RESTORE_MESSAGES
+from cluster.coordinator.signing.job import Job, Session
+from cluster.coordinator.signing.sessions import MAX_HELD_SESSIONS, Sessions
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
 from cluster.protocol.machine.turn import Turn

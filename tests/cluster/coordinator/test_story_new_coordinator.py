@@ -16,13 +16,13 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.coordinator import held_wallets
+from cluster.coordinator.wallets import held_wallets
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.codec import MessageSigner, encode, open_message, seal_message
-from cluster.protocol.messages.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
 from cluster.protocol.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedMessage
+from cluster.protocol.messages.spending.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
 from cluster.protocol.requests.drills import copy_digest
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.roster.roster import digest

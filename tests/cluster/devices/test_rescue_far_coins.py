@@ -10,7 +10,7 @@ from worlds.world import World
 from cluster.devices.sweep import Listed, own_coins, sweep
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.signing import Request
+from cluster.protocol.messages.spending.signing import Request
 from cluster.protocol.requests.subject import describe
 from cluster.protocol.wallets.backup import backup_of, read_backup, write_backup
 from cluster.protocol.wallets.wallet import Wallet

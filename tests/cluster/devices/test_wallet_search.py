@@ -14,8 +14,8 @@ from worlds.world import World
 
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets, full_name
+from cluster.devices.queries.wallet_search import MAX_FETCHED, WalletSearch
 from cluster.devices.taking import find_by_name, import_records, lacks, unambiguous
-from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
 from cluster.protocol.messages.codec import decode, encode, open_message
 from cluster.protocol.messages.kinds import Kind, Status, WalletShown
 from cluster.protocol.roster.roster import digest
@@ -333,7 +333,7 @@ def test_wallets_that_leaves_name_come_with_those_that_name_them() -> None:
 
 
 def test_more_wallets_than_are_asked_for_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.devices.wallet_search.MAX_FETCHED", 2)
+    monkeypatch.setattr("cluster.devices.queries.wallet_search.MAX_FETCHED", 2)
     world = Clients()
     for index in range(4):
         world.make_wallet(index, f"vault{index}")

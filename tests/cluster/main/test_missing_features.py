@@ -16,7 +16,7 @@ from worlds.world import World
 
 from assent._device.monitoring.checks import _node_faults
 from assent._device.notifications.findings import alarm_conditions
-from assent.cli.status import _lines
+from assent.cli.status.status import _lines
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import ClusterError, StateError
 from cluster.features.channels.feature import CHANNELS
@@ -160,8 +160,8 @@ def test_a_process_that_needs_a_changed_file_exits_with_a_code_that_restarts_it(
 
 def test_a_node_that_cannot_load_the_rules_of_channels_refuses_to_make_such_a_wallet(monkeypatch):
     world = World()
-    monkeypatch.delattr("cluster.features.channels.signer.keygen", raising=False)
-    monkeypatch.setitem(sys.modules, "cluster.features.channels.signer.keygen", None)
+    monkeypatch.delattr("cluster.features.channels.signer.setup.keygen", raising=False)
+    monkeypatch.setitem(sys.modules, "cluster.features.channels.signer.setup.keygen", None)
     view = world.propose(channel_charter(world))
     assert world.run(lambda: bool(view.codes))
     assert view.codes == ("restart-needed",)

@@ -7,14 +7,14 @@ from worlds.codes import has_code
 from worlds.spends import payment
 from worlds.world import World
 
-from assent.cli.status import _lines
+from assent.cli.status.status import _lines
+from cluster.admin.control.request_fields import Millis
+from cluster.admin.control.requests import GetCoordinatorStatus, GetStatus, Request, ThawWallet
+from cluster.admin.control.status_replies import Alarm
+from cluster.admin.control.verbs import Controlled, Proof, Verb, query
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler, proof_of
-from cluster.admin.request_fields import Millis
-from cluster.admin.requests import GetCoordinatorStatus, GetStatus, Request, ThawWallet
 from cluster.admin.sessions import Sessions
-from cluster.admin.status_replies import Alarm
-from cluster.admin.verbs import Controlled, Proof, Verb, query
 from cluster.coordinator.coordinator import _SERVICE_KINDS
 from cluster.errors import AuthenticationError, UsageError
 from cluster.main.coordinator_features import COORDINATOR_FEATURES

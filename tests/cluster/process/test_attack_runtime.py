@@ -11,7 +11,7 @@ from worlds.world import ScriptedJudge
 
 from cluster.errors import ConfigError
 from cluster.main import serving_node as runtime
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.seed import Seed
 
 

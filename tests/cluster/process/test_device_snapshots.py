@@ -17,7 +17,7 @@ from cluster.io.storage import verifying
 from cluster.io.storage.datadir import DataDir
 from cluster.process import device_snapshots, party
 from cluster.process.party import opened
-from cluster.protocol.messages.board import NEVER, SignedStatement, Statement, StatementKind
+from cluster.protocol.messages.changes.board import NEVER, SignedStatement, Statement, StatementKind
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.journal import ClosedRecord

@@ -7,8 +7,8 @@ import pytest
 
 from cluster.errors import ConfigError, UsageError
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config, read_config, write_config
-from cluster.process.gateway_config import (
+from cluster.process.settings.config import Config, read_config, write_config
+from cluster.process.settings.gateway_config import (
     APP,
     AppGateway,
     GatewayConfig,

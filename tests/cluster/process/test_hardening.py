@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from worlds.codes import has_code
 
-from assent.cli.seed_phrase import read_words
+from assent.cli.common.seed_phrase import read_words
 from cluster.errors import StateError
 
 ROOT = Path(__file__).resolve().parents[3]

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 from cluster.io.storage.archive import AT_ONCE, Archive
 from cluster.io.storage.store import Store
 from cluster.process.idle import index_or_snapshot
-from cluster.protocol.records.clocks import ClockRecord
+from cluster.protocol.records.signer.clocks import ClockRecord
 from cluster.protocol.records.snapshots import EVERY
 from cluster.protocol.records.table import note
 

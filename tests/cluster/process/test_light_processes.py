@@ -8,11 +8,11 @@ import sys
 
 import pytest
 
-RUN = "assent.cli.run, cluster.main.serving"
+RUN = "assent.cli.by_hand.run, cluster.main.serving"
 NODE = f"{RUN}_node, cluster.signer.node.node, cluster.admin.node_handler, cluster.signer.judge.policy_judge"
 COORDINATOR = f"{RUN}_coordinator, cluster.coordinator.coordinator, cluster.admin.coordinator_handler"
 WALLETS = (
-    "cluster.process.ownership, assent.cli.wallet_list, "
+    "cluster.process.ownership, assent.cli.wallet.wallet_list, "
     "assent._client.datadir.records, cluster.admin.wallet_facts"
 )
 NEVER_LOADED = {"asyncio", "cryptography", "http.client", "ssl"}
@@ -32,7 +32,7 @@ def loaded_with(modules: str) -> set[str]:
 @pytest.mark.parametrize(
     ("modules", "unused"),
     [
-        ("assent.cli.wallet_list", NEVER_LOADED | {"btclib", "ecc", "frost", "zmq"}),
+        ("assent.cli.wallet.wallet_list", NEVER_LOADED | {"btclib", "ecc", "frost", "zmq"}),
         (
             WALLETS,
             NEVER_LOADED
@@ -54,8 +54,11 @@ def test_only_what_is_used_is_loaded(modules: str, unused: set[str]) -> None:
     ("modules", "needed"),
     [
         ("assent.service.commands", LATE_IN_COMMANDS),
-        ("assent.cli.device_run", {"assent._client.members.recorded"}),
-        ("assent.ui.dashboard", LATE_IN_COMMANDS | {"cluster.devices.person", "cluster.io.settings.files"}),
+        ("assent.cli.device.device_run", {"assent._client.members.recorded"}),
+        (
+            "assent.ui.dashboard",
+            LATE_IN_COMMANDS | {"cluster.devices.approver.person", "cluster.io.settings.files"},
+        ),
     ],
 )
 def test_a_lasting_process_starts_with_what_commands_import_late(modules: str, needed: set[str]) -> None:

@@ -11,8 +11,8 @@ from worlds.controlled import code_of
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.backend_config import CoreBackend, NodeBackend
-from cluster.process.config import Config, write_config
 from cluster.process.live_settings import check_port, next_config, settings_digest
+from cluster.process.settings.config import Config, write_config
 
 RUNNING = Config("node", "home", "regtest", anchor="/media/key/anchor")
 CHAIN = (NodeBackend("127.0.0.1:1"),)

@@ -11,7 +11,7 @@ from worlds.twins import unlike
 
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from taproot.framing import read_frame, write_frame

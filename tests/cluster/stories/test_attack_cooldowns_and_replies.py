@@ -15,7 +15,7 @@ from worlds.wire import Envelope
 from assent.cli.commands import run
 from cluster.io.storage.datadir import DataDir
 from cluster.process.party import active_policies, opened
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Status

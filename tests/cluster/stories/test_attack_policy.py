@@ -10,8 +10,8 @@ from worlds.thief import ASKS, BUDGET, DAY_MS, Thief, pay
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Decision, Final, Gone, Kind, PartialSignatures, Verdict
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet

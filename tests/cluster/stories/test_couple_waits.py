@@ -8,9 +8,9 @@ from assent._client.signing.errors import outcome_error
 from assent._client.signing.events import SignersAwaited
 from assent._client.signing.verdicts import Verdicts
 from cluster.errors import ClusterError, UsageError, Waiting
-from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.activity import ActivityEntry
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.signer.node.owner_commands import ClockConfirmed, Freeze
 from policy.judging import tags
 from policy.judging.facts import AgeFacts

@@ -9,11 +9,11 @@ from worlds.air_gapped import SafeWorld
 from worlds.payees import LARGE_SATS, SOLO, ask, look_alike, pay, seen, someone
 from worlds.suppliers import COMPANY, DAY_MS, SupplierWorld
 
-from cluster.admin.payee_lines import payee_lines
-from cluster.admin.request_details import payments_at_node
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payee_facts import PayeeStatus, Recognition
-from cluster.protocol.messages.payees import PayeeName
+from cluster.admin.signing.payee_lines import payee_lines
+from cluster.admin.signing.request_details import payments_at_node
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeName
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus, Recognition
 from cluster.protocol.payees.recognising import paid_in
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.node.owner_commands import Answer, NothingToAnswer

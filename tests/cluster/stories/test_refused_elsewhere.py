@@ -15,21 +15,21 @@ from assent._client.airgap.relay import Relay
 from assent._client.payments.events import ApproversExpected
 from assent._client.payments.planning.needs import PayeeRefusedBefore, report_needs
 from assent._client.signing.verdicts import Verdicts
-from cluster.admin.answered import Answered
-from cluster.admin.draft_verbs import answer_request
 from cluster.admin.node_queries import NodeQueries
-from cluster.admin.precedent_lines import refusals_of_draft
-from cluster.admin.request_shown import request_shown
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.draft_verbs import answer_request
+from cluster.admin.signing.precedent_lines import refusals_of_draft
+from cluster.admin.signing.request_shown import request_shown
 from cluster.errors import Refused, StateError
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.protocol.bundles import read_bundle
 from cluster.features.airgap.protocol.refusals import others_can_sign, refusal_warnings
 from cluster.features.pairing.protocol.set_ups import with_rescue
-from cluster.protocol.messages.activity import ActivityEntry
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.offline import Outcome
-from cluster.protocol.requests.draft_checks import read_draft
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.spending.activity import ActivityEntry
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.requests.precedents import LABELS, MAX_CHANGES
+from cluster.protocol.requests.service.draft_checks import read_draft
 from cluster.protocol.requests.still_needed import Act
 from cluster.signer.node.owner_commands import ClockConfirmed, Suspend
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt

@@ -17,7 +17,7 @@ from cluster.protocol.machine.held import HELD_MESSAGES, HELD_MS
 from cluster.protocol.machine.release_gate import ReleaseGate
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.kinds import NO_ID, Kind, Request
-from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.drills import copy_digest
 from cluster.protocol.requests.subject import read_once

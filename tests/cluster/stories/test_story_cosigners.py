@@ -12,7 +12,7 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.coordinator.held_requests import MAX_RESTORE_MESSAGES
+from cluster.coordinator.signing.held_requests import MAX_RESTORE_MESSAGES
 from cluster.devices.client_views import SigningView
 from cluster.protocol.messages.codec import MessageSigner, open_inner
 from cluster.protocol.messages.kinds import (

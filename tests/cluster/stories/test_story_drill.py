@@ -12,7 +12,8 @@ from worlds.world import World
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client_views import DrillView
 from cluster.protocol.messages.codec import Message, MessageSigner, open_message, seal_message
-from cluster.protocol.messages.drills import (
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.spending.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -22,8 +23,7 @@ from cluster.protocol.messages.drills import (
     DrillRequest,
     DrillRound,
 )
-from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.records.drills import DrillPassed, DrillSigned
+from cluster.protocol.records.signer.drills import DrillPassed, DrillSigned
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.drills import DRILL_LIFE_MS, challenge, copy_digest, drill_id, proves
 from cluster.protocol.wallets.wallet import Wallet

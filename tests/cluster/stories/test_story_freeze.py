@@ -11,13 +11,18 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
-from cluster.admin.node_facts import wallet_of_node
+from cluster.admin.status.node_facts import wallet_of_node
 from cluster.devices.client_views import SigningView
 from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.changes.freezes import (
+    FREEZE_LIFE_MS,
+    FreezeReceipt,
+    FreezeRelay,
+    FreezeRequest,
+)
 from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
-from cluster.protocol.records.freezes import FreezeReceived
+from cluster.protocol.records.signer.freezes import FreezeReceived
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw

@@ -12,8 +12,8 @@ from worlds.world import World
 
 from cluster.errors import PeerError
 from cluster.process.coordinator_watches import for_phones
+from cluster.protocol.messages.changes.freezes import FreezeRequest
 from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.freezes import FreezeRequest
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Freeze

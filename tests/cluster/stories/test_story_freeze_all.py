@@ -8,8 +8,13 @@ from worlds.nodes import OPEN, NodeWorld
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import RESCUE, STRANGER, payment, sweep
 
+from cluster.protocol.messages.changes.freezes import (
+    FREEZE_LIFE_MS,
+    FreezeRelay,
+    FreezeRequest,
+    RunningFreezes,
+)
 from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeRelay, FreezeRequest, RunningFreezes
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import Answer, Freeze, NothingToAnswer, Thaw

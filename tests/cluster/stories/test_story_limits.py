@@ -11,9 +11,9 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
-from assent.cli.output import foreign
-from cluster.coordinator import keygens
-from cluster.coordinator.choice import Candidate, choose, choose_exact
+from assent.cli.common.output import foreign
+from cluster.coordinator.signing.choice import Candidate, choose, choose_exact
+from cluster.coordinator.wallets import keygens
 from cluster.protocol.messages.codec import MessageSigner, encode
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import Decision, Hello, Kind

@@ -20,7 +20,7 @@ from assent._client.signing.verdicts import Verdicts
 from assent._device.checks.doctor import _check_links
 from assent._device.monitoring import checks
 from assent._device.monitoring.readings import Reading, Role
-from cluster.admin.member_views import members_shown
+from cluster.admin.members.member_views import members_shown
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.pairing.process.pending_coordinator import _PendingCoordinator
 from cluster.io.transport.connector import LinkState

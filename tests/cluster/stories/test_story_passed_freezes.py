@@ -9,8 +9,8 @@ from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, NodeWorld
 from worlds.values import replace
 
+from cluster.protocol.messages.changes.freezes import FREEZE_LIFE_MS, FreezeRequest, RunningFreezes
 from cluster.protocol.messages.codec import MessageSigner
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeRequest, RunningFreezes
 from cluster.protocol.messages.kinds import Kind
 from cluster.signer.node.owner_commands import Freeze, Thaw
 

@@ -14,11 +14,11 @@ from worlds.values import replace
 from worlds.wire import honest
 
 from assent.cli import people
-from cluster.admin.answered import Answered
-from cluster.coordinator.job import State
-from cluster.features.phone.device.person_views import ApproverViews
+from cluster.admin.signing.answered import Answered
+from cluster.coordinator.signing.job import State
+from cluster.features.phone.device.approver.person_views import ApproverViews
 from cluster.protocol.board.statements import statement_id
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import Kind
 from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
 from taproot import WalletPath

@@ -6,8 +6,8 @@ from worlds.evil import signed_by
 from worlds.rescuing import HOUR_MS, PEOPLE, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment
 
-from cluster.devices.approver_records import ApproverRecords
-from cluster.devices.person import Person
+from cluster.devices.approver.approver_records import ApproverRecords
+from cluster.devices.approver.person import Person
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonRelay

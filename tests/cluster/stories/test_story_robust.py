@@ -33,9 +33,9 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
 from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
-from cluster.protocol.records.heads import PeerDoubted
 from cluster.protocol.records.journal import ComplaintRecord
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.signer.heads import PeerDoubted
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer, QuarantineEnded

@@ -14,13 +14,13 @@ from cluster.io.storage.store import Store
 from cluster.protocol.messages.codec import encode, header_of
 from cluster.protocol.messages.kinds import Kind, Propose
 from cluster.protocol.records.journal import RosterRecord
-from cluster.protocol.records.swaps import SwapRecord
+from cluster.protocol.records.signer.swaps import SwapRecord
 from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from taproot import OutPoint, WalletPath
 from taproot.build import build_refund
 from taproot.framing import read_frame, write_frame
-from taproot.swaps import write_swap
+from taproot.lightning.swaps import write_swap
 
 POLICY = FRIENDS.replace("[friends, own]", f"[node:{SHOP.public_key.format().hex()}, own]").replace(
     "limits:\n", "limits:\n  swaps: {fee: 2_000sat, fee_share: 1%, timeout: 7d, open: 99}\n"

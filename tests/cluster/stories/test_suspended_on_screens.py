@@ -7,7 +7,7 @@ from worlds.members import DAY_MS
 from worlds.started import RESCUE
 
 from assent._client.signing.events import SignersAwaited
-from cluster.admin.policies import changes_shown
+from cluster.admin.policy.policies import changes_shown
 from cluster.protocol.requests.still_needed import Act
 from taproot import Network, address_to_script
 

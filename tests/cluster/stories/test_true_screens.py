@@ -18,7 +18,7 @@ from assent._client.signing.verdict_words import wait_left
 from assent._client.signing.verdicts import node_verdict
 from cluster.devices.client_views import NodeView
 from cluster.protocol.messages.kinds import NO_ID, Decision
-from cluster.protocol.messages.signing import Remaining, Report, SignerWait, Verdict
+from cluster.protocol.messages.spending.signing import Remaining, Report, SignerWait, Verdict
 from cluster.signer.judge.judgement import Judgement
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.deciding.verdicts import _remaining

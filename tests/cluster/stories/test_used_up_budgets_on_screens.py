@@ -11,9 +11,9 @@ from worlds.nodes import NodeWorld
 from assent._client.payments.planning.needs import DraftJudged
 from assent._client.signing.events import ActsAwaited, BudgetsUsedUp, NumberNeeded, SignersAwaited
 from assent.cli.request_rows import request_rows
-from cluster.admin.limit_verbs import GetLimits
+from cluster.admin.control.requests import GetStatus
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.requests import GetStatus
+from cluster.admin.policy.limit_verbs import GetLimits
 from cluster.protocol.requests.still_needed import BudgetsUsed
 from policy.budget.used_up import UsedUp
 

@@ -16,13 +16,13 @@ from assent._client.airgap.cooldowns import CancellationCarried, CooldownAnnounc
 from assent._client.airgap.relay import Relay
 from assent._device.inbox.at_node import is_open
 from assent.cli.policy.shown import change_shown
-from cluster.admin.policies import changes_shown, find_changes
+from cluster.admin.policy.policies import changes_shown, find_changes
 from cluster.coordinator.awaited import awaited
 from cluster.features.airgap.device.changes import answer_with_cancellations
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import without_bundle
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.offline import BundledBoard
+from cluster.protocol.messages.spending.offline import BundledBoard
 from cluster.signer.node.owner_commands import Answer, PolicyProposed, Suspend
 
 DEVICES = ("home", "phone", SPARE)

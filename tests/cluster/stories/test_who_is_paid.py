@@ -20,10 +20,10 @@ from worlds.policed import PolicedWorld
 from worlds.suppliers import COMPANY, DAY_MS, SupplierWorld
 from worlds.twins import unlike
 
-from cluster.admin.payee_lines import closing_lines
-from cluster.admin.request_details import payments_at_node
+from cluster.admin.signing.payee_lines import closing_lines
+from cluster.admin.signing.request_details import payments_at_node
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.payee_facts import ClaimedName
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.grants import GrantBody, sign_grant

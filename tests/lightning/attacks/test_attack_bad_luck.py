@@ -10,8 +10,8 @@ from worlds.channels import DAY_MS, Cluster
 from worlds.nested import fresh
 from worlds.wire import rough
 
-from cluster.features.channels.protocol.orders import AskExit, Orders
-from cluster.features.channels.protocol.payments import AddInvoices, PayInvoices
+from cluster.features.channels.protocol.clients.payments import AddInvoices, PayInvoices
+from cluster.features.channels.protocol.members.orders import AskExit, Orders
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs

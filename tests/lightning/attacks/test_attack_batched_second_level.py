@@ -6,8 +6,8 @@ from worlds.channel_chain import SATS, THEIR_DELAY, Blocks, Parties
 from worlds.channel_htlcs import HtlcWatchers, htlc
 
 from assent.demo.regtest import RegtestChain
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
-from cluster.features.channels.signer.claim_view import ClaimView
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
+from cluster.features.channels.signer.chain.claim_view import ClaimView
 from lightning import sightings
 from lightning.claims import ClaimTag
 from lightning.log.state import Stage
@@ -68,7 +68,7 @@ def test_if_a_second_level_had_to_be_output_0_the_peer_would_keep_a_batch(
 
     revoked = world.revoke(*HTLCS)
     if not reads_batches:
-        monkeypatch.setattr("cluster.features.channels.signer.mined.advance", first_output_only)
+        monkeypatch.setattr("cluster.features.channels.signer.chain.mined.advance", first_output_only)
     world.mine(world.peer_second_level(revoked, [out for out in revoked.htlcs if out.htlc.is_ours]))
     assert world.kinds().count(ClaimKind.SECOND_JUSTICE) == count
 

@@ -8,7 +8,7 @@ from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 from lightning.routing import finding
 from lightning.values import Refusal
 from lightning.wire.messages import UpdateAddHtlc
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 COSTLY, SLOW = {"base_msat": SMALL_MSAT}, {"delta": 52_560}
 

@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_fellows import MSAT, Unhosted
 
-from cluster.features.channels.protocol.orders import Acked, Propose
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.signer.exchange import Exchange
+from cluster.features.channels.protocol.members.orders import Acked, Propose
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
+from cluster.features.channels.signer.fellowship.exchange import Exchange
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.steps import Accept, Take

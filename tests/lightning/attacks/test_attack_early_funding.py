@@ -6,13 +6,13 @@ Either way the coins end up where only the peer's goodwill gets them back. The m
 import pytest
 from worlds.channel_gate import GateWorld
 
-from cluster.features.channels.protocol.orders import AskAbandon, AskExit
+from cluster.features.channels.protocol.members.orders import AskAbandon, AskExit
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.judging import Judging
 from cluster.protocol.messages.kinds import Decision
 from lightning.log.state import Stage
 from lightning.log.steps import Fact, FactKind, Seen
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership
 from cluster.signer.judge.judgement import Gated
 from lightning.log.state import Accepted, InvoiceLock, Part
-from policy.judging.exit_coins import htlcs_cost_sats
+from policy.judging.lightning.exit_coins import htlcs_cost_sats
 
 
 def spend_all(monkeypatch, t, n, quorums):

@@ -7,7 +7,7 @@ The peer wants the members to state that the channel is funded, and then to acce
 import pytest
 from worlds.channel_chain import PEER_SCRIPT, SATS, Parties, Watchers
 
-from cluster.features.channels.signer import mined
+from cluster.features.channels.signer.chain import mined
 from lightning import duties
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.certificates import check_verdicts

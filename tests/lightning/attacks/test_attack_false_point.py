@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_chain import NUMBER, OUR_DELAY, SATS, Parties, Watchers, point_of
 
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
 from lightning import keys
 from lightning.bolt3 import commitment
 from lightning.duties import FINAL_DEPTH, is_our_point

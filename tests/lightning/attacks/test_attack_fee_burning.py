@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from worlds.channel_chain import THEIR_DELAY, Parties, Watchers
 from worlds.removed_rules import remove_rule
 
-from cluster.features.channels.protocol.orders import Publish
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces
+from cluster.features.channels.protocol.members.orders import Publish
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, Nonces
 from lightning.claim_fees import URGENT_BLOCKS, Pricing
 from lightning.claims import ClaimTag
 from lightning.views import ClaimKind

@@ -4,13 +4,13 @@ import pytest
 from worlds.channel_gate import TIP, GateWorld
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.orders import AskAbandon
+from cluster.features.channels.protocol.members.orders import AskAbandon
 from cluster.protocol.messages.kinds import Decision
 from cluster.signer.node.owner_commands import Suspend
 from lightning.log.steps import Drop, Fact, FactKind, Fund, Seen
 from lightning.sightings import Sight, Trace
 from lightning.views import ChannelView
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 TWO = ("node0", "node1")
 

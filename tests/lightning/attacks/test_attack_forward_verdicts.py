@@ -4,15 +4,15 @@ import pytest
 from worlds.channel_members import TIP
 from worlds.forwarding_members import CHANNEL_SATS, FORWARD_SATS, OFF, Forwarders
 
-from cluster.features.channels.protocol.forwards import AskForward
-from cluster.features.channels.protocol.orders import BEHIND, AskExit, Propose
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.signer.exits import NOT_APPROVED
+from cluster.features.channels.protocol.members.forwards import AskForward
+from cluster.features.channels.protocol.members.orders import BEHIND, AskExit, Propose
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
+from cluster.features.channels.signer.closing.exits import NOT_APPROVED
 from cluster.signer.node.owner_commands import Freeze
 from lightning.log.state import Fail
 from lightning.log.steps import StartForward, Unforward
 from lightning.log.tags import Tag
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 
 def refusals(world, order):

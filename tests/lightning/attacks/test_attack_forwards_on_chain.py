@@ -7,8 +7,8 @@ from worlds.channel_htlcs import ANNEX, balances_with, htlc, preimage
 from worlds.forwards_on_chain import ForwardWatchers
 
 from cluster.features.channels.admin.figures import exit_height
-from cluster.features.channels.protocol.payment_orders import ShowPreimage
-from cluster.features.channels.signer import outlook
+from cluster.features.channels.protocol.members.payment_orders import ShowPreimage
+from cluster.features.channels.signer.chain import outlook
 from lightning import claim_fees, htlc_deadlines, htlc_duties
 from lightning.bolt3.commitment import is_marked
 from lightning.claim_fees import URGENT_BLOCKS

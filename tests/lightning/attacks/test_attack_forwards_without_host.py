@@ -6,10 +6,10 @@ from worlds.channel_log import tag_of
 from worlds.channel_returns import roll_back
 from worlds.forwards_on_chain import ForwardNodes
 
-from cluster.features.channels.protocol.orders import AskExit
-from cluster.features.channels.signer import outlook
-from cluster.features.channels.signer.exchange import Exchange
-from cluster.features.channels.signer.known_preimages import KnownPreimages
+from cluster.features.channels.protocol.members.orders import AskExit
+from cluster.features.channels.signer.chain import outlook
+from cluster.features.channels.signer.chain.known_preimages import KnownPreimages
+from cluster.features.channels.signer.fellowship.exchange import Exchange
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.steps import FactKind, Preimage, Rename, Unforward
 from lightning.log.tags import Tag

@@ -11,10 +11,10 @@ from worlds.channel_members import HOST
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster, in_block
 
 from chain import blocks
-from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.signer import proven_channels
-from cluster.features.channels.signer.chain_work import ChainWork
-from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.features.channels.signer.chain import proven_channels
+from cluster.features.channels.signer.chain.chain_work import ChainWork
+from cluster.features.channels.signer.chain.claiming import Claiming
 from cluster.protocol.messages.blocks import BlockPiece, BlockQuery
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind

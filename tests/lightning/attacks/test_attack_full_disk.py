@@ -8,15 +8,15 @@ from worlds.channel_members import HOST
 from worlds.hidden_close import Hiding
 from worlds.paying_host import Payers
 
-from assent._client.channels.health import health_of
+from assent._client.channels.status.health import health_of
 from assent._client.channels.totals import totals_of
 from cluster.features.channels.admin.facts import channel_wallets
-from cluster.features.channels.host import probes
+from cluster.features.channels.host.forwarding import probes
 from cluster.features.channels.process.member_process import RESERVE_VARIABLE, DiskWatch
-from cluster.features.channels.protocol.abilities import abilities_of
-from cluster.features.channels.protocol.orders import Opening, Propose, ShowRevocation
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.signer.disk import Disk
+from cluster.features.channels.protocol.clients.abilities import abilities_of
+from cluster.features.channels.protocol.members.orders import Opening, Propose, ShowRevocation
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
+from cluster.features.channels.signer.storing.disk import Disk
 from lightning.bolt3.commitment import is_marked
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log import receiving

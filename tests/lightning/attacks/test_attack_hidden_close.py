@@ -12,9 +12,9 @@ from worlds.channel_returns import roll_back
 from worlds.hidden_close import Hiding
 from worlds.many_peers import Many
 
-from cluster.features.channels.host.preimage_relay import PreimageRelay
-from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.features.channels.signer import claiming, outlook
+from cluster.features.channels.host.receiving.preimage_relay import PreimageRelay
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.features.channels.signer.chain import claiming, outlook
 from lightning import htlc_deadlines
 from lightning.log.steps import Fact, FactKind
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_chain import _OUR_SEED, NUMBER, OUR_DELAY, Parties, Watchers, point_of
 
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
 from lightning.claims import ClaimTag
 from lightning.log.state import Stage
 from lightning.terms import Balances

@@ -5,9 +5,9 @@ from worlds.hidden_close import Hiding
 from worlds.kept_duties import check_kept
 from worlds.many_peers import Many
 
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.signer import quiet_channels
-from cluster.features.channels.signer.claim_view import ClaimView
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
+from cluster.features.channels.signer.chain import quiet_channels
+from cluster.features.channels.signer.chain.claim_view import ClaimView
 
 MSAT = 50_000_000
 

@@ -2,7 +2,7 @@
 
 from worlds.channel_fellows import MSAT, PUSH_SATS, Unhosted
 
-from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from lightning.log import receiving
 from lightning.preimages import unlock_preimage
 

@@ -9,11 +9,11 @@ from worlds.lending_members import ASKS, COST, OPEN, Lenders, lending
 from worlds.nested import fresh
 from worlds.paying_members import DAY_MS
 
-from cluster.features.channels.protocol.payment_orders import AskPayment, ShowEnded
+from cluster.features.channels.protocol.members.payment_orders import AskPayment, ShowEnded
 from cluster.protocol.machine.step import Now
 from lightning.log.steps import End
-from policy.judging import loops
-from policy.judging.channel_tags import LOOP_OPEN
+from policy.judging.lightning import loops
+from policy.judging.lightning.channel_tags import LOOP_OPEN
 
 
 def test_a_restored_member_lends_nothing_until_its_policy_forgives_that_very_restore():

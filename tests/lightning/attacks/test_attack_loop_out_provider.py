@@ -8,8 +8,8 @@ from worlds.swaps import PROVIDER
 from assent._client.payment_state.loop_outs import open_loops
 from chain.source import ChainTx
 from cluster.errors import ChainError, Misbehaviour, Refused, Waiting
-from cluster.protocol.records.loop_outs import LoopClaim
-from cluster.protocol.records.payments import ChannelResultRecord
+from cluster.protocol.records.client.loop_outs import LoopClaim
+from cluster.protocol.records.client.payments import ChannelResultRecord
 from lightning.bolt3.tx import Input, Output, Tx
 
 # ruff: noqa: F811 -- fixtures

@@ -10,9 +10,9 @@ from worlds.channel_members import HOST
 from worlds.many_peers import Many
 from worlds.nested import fresh
 
-from assent._client.channels.health import health_of
+from assent._client.channels.status.health import health_of
 from assent._client.channels.totals import totals_of
-from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.log.members import Members
 from cluster.features.channels.signer import judging
 from cluster.protocol.messages.kinds import Request
 from cluster.protocol.requests.subject import describe
@@ -98,7 +98,7 @@ def test_a_hostile_host_gets_only_the_preimages_that_can_be_claimed_in_time(monk
 
 
 def test_without_the_rule_htlcs_expire_while_they_wait_for_the_coin(monkeypatch):
-    monkeypatch.setattr("policy.judging.exit_coins.EXITS_PER_COIN", 128)
+    monkeypatch.setattr("policy.judging.lightning.exit_coins.EXITS_PER_COIN", 128)
     world = Crowd(20)
     world.take_preimages(world.peers)
     assert (len(world.revealed), world.lost()) == (20, 2)

@@ -8,7 +8,7 @@ import pytest
 from worlds.channel_signers import CHANNEL, INDEX, LEADER, Members
 from worlds.nested import Funding, fresh, number, scalar
 
-from cluster.features.channels.protocol.signing_orders import Place
+from cluster.features.channels.protocol.members.signing_orders import Place
 from cluster.signer.node.vault import NoncesGone
 from curve import Point, Scalar, schnorr_verify
 from curve.hash import hash_to_scalar

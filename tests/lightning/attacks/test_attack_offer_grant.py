@@ -12,9 +12,9 @@ from worlds.paying_members import DAY_MS, Payers, policy
 from worlds.values import replace
 
 from assent._device.renewal.grants import moved_grants
-from cluster.admin.precedent_lines import precedents_at_node
-from cluster.admin.request_details import grounds_at_node
-from cluster.features.channels.protocol.payment_orders import UNDECIDED, PaymentJudged
+from cluster.admin.signing.precedent_lines import precedents_at_node
+from cluster.admin.signing.request_details import grounds_at_node
+from cluster.features.channels.protocol.members.payment_orders import UNDECIDED, PaymentJudged
 from cluster.protocol.records.journal import GrantRecord
 from cluster.protocol.records.table import read
 from cluster.signer.judge.grants import GrantBody, sign_grant
@@ -22,7 +22,8 @@ from cluster.signer.node.owner_commands import GrantEnded, GrantGiven, PolicyPro
 from policy.budget.tally import Tally
 from policy.judging import offers
 from policy.judging.grants import ANY_COUNT
-from taproot import NODE, Network, bolt11, read_payee
+from taproot import NODE, Network, read_payee
+from taproot.lightning import bolt11
 
 SHOP = Issuer()
 OFFER = SHOP.offer()

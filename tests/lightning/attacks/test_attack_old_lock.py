@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from worlds.channel_log import tag_of
 from worlds.channel_returns import bring_back, lose, with_hostile_member
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.members import orders
 from cluster.features.channels.signer import following
-from cluster.features.channels.signer.continuity import Continuity
+from cluster.features.channels.signer.storing.continuity import Continuity
 from lightning.log import promises, returning
 from lightning.log.certificates import certificate_of
 from lightning.log.steps import Rename

@@ -4,7 +4,7 @@ from copy import copy
 
 from worlds.channels import Cluster
 
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
 from lightning import duties, htlc_deadlines
 from lightning.htlc_deadlines import live_htlcs
 

@@ -7,7 +7,7 @@ import pytest
 from worlds.channel_log import tag_of
 from worlds.channel_members import World
 
-from cluster.features.channels.protocol.orders import NONCES_GONE
+from cluster.features.channels.protocol.members.orders import NONCES_GONE
 from cluster.features.channels.signer.following import Follower
 from lightning.log.steps import Rename
 

@@ -7,7 +7,7 @@ from worlds.channel_chain import Parties
 from worlds.channel_htlcs import balances_with, htlc, preimage
 from worlds.forwards_on_chain import ForwardWatchers
 
-from cluster.features.channels.protocol.payment_orders import ShowPreimage
+from cluster.features.channels.protocol.members.payment_orders import ShowPreimage
 from lightning.log.forwarding import DELTA_BLOCKS
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.state import Forwarding, ForwardStage

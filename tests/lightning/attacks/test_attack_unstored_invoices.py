@@ -12,7 +12,7 @@ from worlds.mainnet_channels import MainnetCluster
 from worlds.unstored import FAILED, MSAT, ROUTE, pay, sell, sign
 
 from assent._client.channels.invoices.unstored import UnstoredWish, mac_key, mac_of
-from cluster.features.channels.protocol.payments import AskReceipts, SignInvoices, UnstoredInvoice
+from cluster.features.channels.protocol.clients.payments import AskReceipts, SignInvoices, UnstoredInvoice
 from cluster.features.channels.protocol.unstored import read_metadata
 from cluster.protocol.machine.pacing import rate_limits
 from cluster.signer.node.owner_commands import Freeze

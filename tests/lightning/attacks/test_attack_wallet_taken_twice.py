@@ -7,8 +7,8 @@ import pytest
 from worlds.channel_changes import MORE, dealt
 from worlds.channel_members import HOST, World
 
-from cluster.features.channels.signer.continuity import RECORDS_LOST
 from cluster.features.channels.signer.part import channels_of
+from cluster.features.channels.signer.storing.continuity import RECORDS_LOST
 from cluster.protocol.messages.kinds import KeygenCertificate, Kind
 from cluster.protocol.records.log import Anchored
 from cluster.signer.peers.heads import HeadHandler

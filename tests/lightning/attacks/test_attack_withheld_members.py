@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from worlds.channel_changes import MORE, dealt
 from worlds.channel_members import HOST
 
-from cluster.features.channels.signer.exchange import Exchange
+from cluster.features.channels.signer.fellowship.exchange import Exchange
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.members.share_chain import ShareChain
 from lightning.log import handover

@@ -5,7 +5,7 @@ from worlds.removed_rules import ANY_TAG, refusals
 from lightning.claims import ClaimTag
 from lightning.log.tags import Tag
 from policy.explaining.channel_rules import RULES
-from policy.judging import channel_tags, payments
+from policy.judging.lightning import channel_tags, payments
 from tests.lightning.attacks import (
     test_tags_of_claims,
     test_tags_of_forward_entries,

@@ -8,8 +8,8 @@ from worlds.channel_chain import Parties
 from worlds.channel_htlcs import HtlcWatchers, htlc
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of, whole
 
-from cluster.features.channels.protocol.orders import Publish, Refused
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, SignClaim
+from cluster.features.channels.protocol.members.orders import Publish, Refused
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, SignClaim
 from lightning import duties
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.htlc_duties import HtlcOutputs

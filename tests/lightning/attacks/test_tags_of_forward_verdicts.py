@@ -4,7 +4,7 @@ from worlds.forwarding_members import OFF, Forwarders
 from worlds.paying_log import FEE_MSAT
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 
 def adding(world, forward):

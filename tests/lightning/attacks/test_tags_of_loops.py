@@ -13,7 +13,7 @@ from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.table import note
 from lightning.bolt3.commitment import funding_output
 from lightning.bolt3.tx import Input, Output
-from policy.judging.channel_tags import LOOP_FEE, LOOP_OPEN, LOOP_RETURNED, LOOP_TERMS
+from policy.judging.lightning.channel_tags import LOOP_FEE, LOOP_OPEN, LOOP_RETURNED, LOOP_TERMS
 from taproot import WalletPath
 from tests.lightning.attacks.test_tags_of_payments import approved
 

@@ -7,10 +7,11 @@ from worlds.paying_members import Payers, policy
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
 from cluster.protocol.requests import payment_orders
-from policy.judging.channel_tags import INVOICE_EXPIRED, INVOICE_TWICE, OFFER_AMOUNT, OFFER_ISSUER
-from taproot import Invoice, Network, offers
-from taproot import offer_invoices as lni
-from taproot.invoices import MAX_ORDERED_CHARS
+from policy.judging.lightning.channel_tags import INVOICE_EXPIRED, INVOICE_TWICE, OFFER_AMOUNT, OFFER_ISSUER
+from taproot import Invoice, Network
+from taproot.lightning import offer_invoices as lni
+from taproot.lightning import offers
+from taproot.lightning.invoices import MAX_ORDERED_CHARS
 from tests.lightning.attacks.test_tags_of_payments import approved, paying
 
 SHOP, HOST_KEY, HOST_ID = Issuer(), key_of("host"), id_of("host")

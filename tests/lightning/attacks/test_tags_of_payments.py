@@ -5,13 +5,13 @@ from worlds.nested import fresh
 from worlds.paying_members import DAY_MS, PAYEE, Payers, node_key, policy
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
-from cluster.features.channels.protocol.payment_orders import AskLapsed, AskPayment
+from cluster.features.channels.protocol.members.payment_orders import AskLapsed, AskPayment
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.requests.intents import sign_intent
 from cluster.signer.node.owner_commands import Freeze
 from lightning.log.certificates import check_verdicts
 from lightning.log.steps import Lapsed, Pay
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 from policy.judging.tags import QUORUM_NODES
 from taproot import OutPoint
 

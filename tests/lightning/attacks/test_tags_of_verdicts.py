@@ -10,13 +10,13 @@ from worlds.nested import fresh
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of, whole
 from worlds.spends import STRANGER
 
-from cluster.features.channels.protocol.orders import AskAbandon, AskClose, Refused
+from cluster.features.channels.protocol.members.orders import AskAbandon, AskClose, Refused
 from cluster.signer.node.owner_commands import Freeze
 from lightning.book import BOOK_TAG
 from lightning.log.certificates import check_verdicts
 from lightning.log.steps import Fact, FactKind
 from lightning.values import Refusal
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 from policy.judging.tags import CHAIN_FRESH
 from taproot import OutPoint, Payment
 

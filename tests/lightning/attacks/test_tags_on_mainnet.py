@@ -8,7 +8,7 @@ from worlds.oracles import chain_section
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
 from cluster.features.channels.signer.addresses import Listening
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 
 def opening(world, *names, **terms):

@@ -7,8 +7,8 @@ from worlds.channel_chain import BALANCES, OUR_DELAY, PEER_SCRIPT, SATS, Blocks,
 
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError
-from cluster.features.channels.protocol.orders import Done
-from cluster.features.channels.signer.claiming import FRESH_MS
+from cluster.features.channels.protocol.members.orders import Done
+from cluster.features.channels.signer.chain.claiming import FRESH_MS
 from cluster.protocol.machine.step import Now
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.certificates import check_verdict

@@ -18,7 +18,7 @@ from chain.nodes import Nodes
 from cluster.features.channels.process import watch as channel_watch
 from cluster.features.channels.process.fellow_prover import Asked, FellowProver
 from cluster.features.channels.process.watch import ChannelWatch
-from cluster.features.channels.signer.shared_chain import Branches
+from cluster.features.channels.signer.chain.shared_chain import Branches
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
 from cluster.io.walletdb.backends import connect_backends

@@ -8,9 +8,14 @@ from msgspec.structs import replace
 from worlds.channel_chain import PEER_SCRIPT, Parties, Watchers
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.claims import MAX_ATTEMPTS, REPLY_WAIT_MS, REPORT_LIFE_MS, ClaimLeader
-from cluster.features.channels.protocol.orders import Done, Publish, Refused
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, ClaimParts, Nonces
+from cluster.features.channels.protocol.members.claims import (
+    MAX_ATTEMPTS,
+    REPLY_WAIT_MS,
+    REPORT_LIFE_MS,
+    ClaimLeader,
+)
+from cluster.features.channels.protocol.members.orders import Done, Publish, Refused
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, ClaimParts, Nonces
 from lightning.bolt3.tx import Output
 from lightning.claims import ClaimTx
 from lightning.views import Claim, ClaimKind

@@ -5,8 +5,8 @@ from msgspec.structs import replace
 from worlds.channel_chain import PEER_SCRIPT, THEIR_DELAY, Parties, Watcher, Watchers
 from worlds.damage import altered
 
-from cluster.features.channels.protocol.orders import NONCES_GONE, NOT_READY, Done, Publish
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces, SignClaim
+from cluster.features.channels.protocol.members.orders import NONCES_GONE, NOT_READY, Done, Publish
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, Nonces, SignClaim
 from cluster.signer.judge.chain_report import Spent
 from lightning.bolt3.tx import Output
 from lightning.claim_fees import URGENT_BLOCKS

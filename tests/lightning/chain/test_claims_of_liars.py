@@ -5,8 +5,8 @@ from msgspec.structs import replace
 from worlds.channel_chain import Parties
 from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc, preimage
 
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
 from lightning.sightings import Closing
 from lightning.views import Claim, ClaimKind, HtlcClue
 

@@ -6,8 +6,8 @@ from worlds.channel_chain import _OUR_SEED, NUMBER, OUR_DELAY, PEER_SCRIPT, Bloc
 from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc, preimage
 
 from assent.demo.regtest import RegtestChain
-from cluster.features.channels.protocol.payment_orders import ShowPreimage
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces
+from cluster.features.channels.protocol.members.payment_orders import ShowPreimage
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, Nonces
 from cluster.signer.judge.chain_report import Spent
 from lightning import claims
 from lightning.bolt3.tx import Output
@@ -20,7 +20,7 @@ from lightning.log.steps import Entry, FactKind, Offered, Take
 from lightning.terms import Balances
 from lightning.values import MAX_HTLCS
 from lightning.views import ClaimKind
-from policy.judging.exit_coins import htlcs_cost_sats
+from policy.judging.lightning.exit_coins import htlcs_cost_sats
 
 FAR = 1_000
 

@@ -6,8 +6,8 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 
 from cluster.features.channels.admin.figures import exit_height
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.signer.node.deciding.chain import CATCH_UP_MS, UNREQUESTED_SPEND
 from lightning.fee_ladder import PATIENCE_BLOCKS

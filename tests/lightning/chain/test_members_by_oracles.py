@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster
 
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
 from cluster.protocol.messages.blocks import BlockQuery, ProofsAnswer, ProofsQuery
 from lightning.views import Ending
 

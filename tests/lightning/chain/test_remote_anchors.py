@@ -11,8 +11,8 @@ from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc
 from chain.source import NoEvidence, NotTaken
 from cluster.features.channels.process.watch import _broadcast
 from cluster.features.channels.protocol import fair_shares
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, ClaimParts, SignClaim
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, ClaimParts, SignClaim
 from cluster.signer.judge.chain_report import Spent
 from curve import schnorr_verify
 from lightning.bolt3.tx import Tx

@@ -14,10 +14,10 @@ from chain.forks import Fork
 from chain.headers import Headers
 from chain.source import ChainFault
 from cluster.features.channels.process.fellow_prover import Asked, FellowProver, FellowProverThread
-from cluster.features.channels.protocol.chain import BranchesQuery, ShownCoin
-from cluster.features.channels.signer import shown_chain
-from cluster.features.channels.signer.shared_chain import Branches, _usable_tip
-from cluster.features.channels.signer.shown_chain import ShownChain
+from cluster.features.channels.protocol.members.chain import BranchesQuery, ShownCoin
+from cluster.features.channels.signer.chain import shown_chain
+from cluster.features.channels.signer.chain.shared_chain import Branches, _usable_tip
+from cluster.features.channels.signer.chain.shown_chain import ShownChain
 from cluster.protocol.messages.blocks import HeadersAnswer
 from lightning.keys import wallet_script
 from lightning.sightings import watch_of

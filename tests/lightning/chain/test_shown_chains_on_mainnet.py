@@ -12,8 +12,8 @@ from chain import headers
 from chain.forks import Fork
 from chain.headers import Headers, work_of
 from chain.source import ChainFault
-from cluster.features.channels.protocol.chain import ChainOffer
-from cluster.features.channels.signer.shared_chain import PATIENCE_MS, Ports, SharedChain, _usable_tip
+from cluster.features.channels.protocol.members.chain import ChainOffer
+from cluster.features.channels.signer.chain.shared_chain import PATIENCE_MS, Ports, SharedChain, _usable_tip
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.blocks import HeadersAnswer
 from cluster.protocol.oracles.freshness import BEHIND_MS

@@ -18,7 +18,7 @@ from lightning.routing import routes
 from lightning.routing.finding import FirstHop, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed, learn
 from lightning.routing.routes import onion_for
-from taproot.blinded_paths import BlindedPath
+from taproot.lightning.blinded_paths import BlindedPath
 
 TIP, MSAT = 1_000, 10_000_000
 

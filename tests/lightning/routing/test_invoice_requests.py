@@ -19,19 +19,20 @@ from worlds.offers import (
 )
 
 from cluster.features.channels.host.paying.payer import MAX_REQUEST_BYTES
-from cluster.features.channels.protocol.payments import MAX_SCREENED, AskNeeds, AskQuote
+from cluster.features.channels.protocol.clients.payments import MAX_SCREENED, AskNeeds, AskQuote
 from cluster.protocol.messages.kinds import KINDS, Kind
 from curve import schnorr_verify
 from lightning.invoice_requests import error_text, offer_asked, read_reply, write_request
 from lightning.invoices import MAX_HINTS, read_payable
 from lightning.wire.features import chain_hash
-from taproot import Network, PublicWallet, Swap, node_of, offer_of, offers
-from taproot import offer_invoices as lni
-from taproot.bolt11 import bytes_of
-from taproot.invoices import MAX_ORDERED_CHARS, NotProven, payee_text, read_invoice, read_payee
-from taproot.offers import read_offer
-from taproot.swaps import lockup_of
-from taproot.tlv import Reader
+from taproot import Network, PublicWallet, Swap, node_of, offer_of
+from taproot.lightning import offer_invoices as lni
+from taproot.lightning import offers
+from taproot.lightning.bolt11 import bytes_of
+from taproot.lightning.invoices import MAX_ORDERED_CHARS, NotProven, payee_text, read_invoice, read_payee
+from taproot.lightning.offers import read_offer
+from taproot.lightning.swaps import lockup_of
+from taproot.lightning.tlv import Reader
 
 SHOP, REGTEST = Issuer(), Network.REGTEST
 OFFER = SHOP.offer(1_500)

@@ -9,8 +9,8 @@ from worlds.graphs import NOW_S, key, node
 from worlds.swaps import SHOP, invoice
 
 from lightning.invoices import MAX_HINTS, Hint, InvoiceTerms, read_payable, write_invoice
-from taproot import bolt11
-from taproot.invoices import NotProven, read_invoice
+from taproot.lightning import bolt11
+from taproot.lightning.invoices import NotProven, read_invoice
 from taproot.spend import Network
 
 HINT = Hint(node("peer"), 2**63 + 5, 1_000, 250, 80)

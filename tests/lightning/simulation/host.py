@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import orders, payment_orders, signing_orders
-from cluster.features.channels.protocol.signing_orders import Place
+from cluster.features.channels.protocol.members import orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.members.signing_orders import Place
 from lightning.bolt3 import commitment
 from lightning.book import Purpose
 from lightning.log import mutual, queries, sessions, updates, validator

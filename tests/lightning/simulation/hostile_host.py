@@ -15,7 +15,7 @@ from random import Random
 
 from worlds.channel_members import OTHER
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.members import orders
 from tests.lightning.simulation import fee_plots, money, payments, plots
 from tests.lightning.simulation.host import Stopped
 from tests.lightning.simulation.run import Run

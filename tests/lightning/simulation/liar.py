@@ -5,8 +5,8 @@ from collections import defaultdict
 import msgspec
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import orders, signing_orders
-from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry, Summary
+from cluster.features.channels.protocol.members import orders, signing_orders
+from cluster.features.channels.protocol.members.exchange import Answer, Ask, ShownEntry, Summary
 from cluster.protocol.machine.step import Outgoing
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import SignedMessage, stored_message

@@ -10,7 +10,7 @@ from worlds.watch import Watch
 from worlds.world import Seat
 
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.orders import Orders
+from cluster.features.channels.protocol.members.orders import Orders
 from cluster.features.channels.protocol.reports import Replies
 from cluster.features.channels.signer.part import channels_of
 from cluster.process.committing import anchor_updater

@@ -6,8 +6,8 @@ from typing import NamedTuple
 from worlds.channel_members import HOST
 from worlds.paying_members import node_key
 
-from cluster.features.channels.protocol import payment_orders
-from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Request
+from cluster.features.channels.protocol.members import payment_orders
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind

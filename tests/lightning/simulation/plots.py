@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.members import orders
 from lightning.log.state import Fail, Settle
 from lightning.log.steps import Accept, End, FactKind, Pay, Seen
 from tests.lightning.simulation import payments

@@ -25,7 +25,9 @@ def _replacing(target, weakened):
 
 def _no_exchange(patch):
     for name in ("_take_log", "_take_entry"):
-        patch.setattr(f"cluster.features.channels.signer.exchange.Exchange.{name}", lambda *_: None)
+        patch.setattr(
+            f"cluster.features.channels.signer.fellowship.exchange.Exchange.{name}", lambda *_: None
+        )
 
 
 def _refuse(*_):
@@ -39,7 +41,7 @@ RULES = {
     "listing-a-close": _replacing("lightning.log.promises.has_signed_close", lambda *_: False),
     "one-entry-a-height": _replacing("lightning.log.promises.check_height_is_free", lambda *_: None),
     "rule-5-waiting": _replacing(
-        "cluster.features.channels.signer.continuity.Continuity.fault", lambda _: None
+        "cluster.features.channels.signer.storing.continuity.Continuity.fault", lambda _: None
     ),
     "rule-5-doubt": _replacing("lightning.log.returning.is_in_doubt", lambda *_: False),
     "htlc-in-time": _replacing("lightning.log.receiving.check_in_time", lambda *_: None),
@@ -59,7 +61,7 @@ RULES = {
     "packages": _replacing("tests.lightning.simulation.backend.Backend.offer_package", _refuse),
     "old-htlcs-kept": _replacing("cluster.features.channels.signer.history.has_left", lambda *_: True),
     "fresh-duties": _replacing(
-        "cluster.features.channels.signer.quiet_channels.is_closing", lambda *_: False
+        "cluster.features.channels.signer.chain.quiet_channels.is_closing", lambda *_: False
     ),
     **forward_rules.RULES,
 }

@@ -7,7 +7,7 @@ from collections import Counter
 from copy import deepcopy
 from random import Random
 
-from cluster.features.channels.protocol import payment_orders
+from cluster.features.channels.protocol.members import payment_orders
 from tests.lightning.simulation import peer
 from tests.lightning.simulation.chain import Chain
 from tests.lightning.simulation.host import Host

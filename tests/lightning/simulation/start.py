@@ -8,8 +8,8 @@ from worlds.books import dealt_book
 from worlds.channel_members import HOST, TIP, Nodes
 from worlds.policed import FRIENDS
 
-from cluster.features.channels.protocol import orders
 from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.members import orders
 from cluster.protocol.wallets.channel_wallet import spec_for_channels
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import REPLACEABLE, Input, Output, Tx

@@ -19,9 +19,9 @@ from assent._client.payments.programs.accepting import Submission, accept
 from assent._client.payments.results.listing import list_payments
 from assent._client.tokens.tokens import TokenOrder, create_token
 from cluster.errors import ClusterError
+from cluster.protocol.records.client.payments import Origin, PaymentKind
+from cluster.protocol.records.client.tokens import Scope
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payments import Origin, PaymentKind
-from cluster.protocol.records.tokens import Scope
 from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Thaw
 from taproot import Network, OutPoint, WalletPath, script_to_address
 

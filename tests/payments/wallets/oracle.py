@@ -11,10 +11,10 @@ import wallycore
 from worlds.spends import RESCUE
 
 from chain.source import ChainTx
-from cluster.features.channels.protocol.payment_orders import PaymentJudged
+from cluster.features.channels.protocol.members.payment_orders import PaymentJudged
 from cluster.protocol.messages.codec import header_of, open_message
 from cluster.protocol.messages.kinds import Decision, Kind
-from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import AnswerRecord, FinalRecord, SignedRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payment_orders import is_order

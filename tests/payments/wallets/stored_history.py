@@ -11,7 +11,7 @@ from payments.wallets.stored_machines import HOME, OFFICE, StoredClient
 
 from assent._client.keeping import NotKept, keep_all
 from cluster.protocol.messages.codec import header_of
-from cluster.protocol.records.own import BehindSign
+from cluster.protocol.records.client.own import BehindSign
 
 _PICK = [0, 0, 0, 1, 2]
 _BY = ["terminal", "terminal", "token", "batch"]

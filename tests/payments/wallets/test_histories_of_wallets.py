@@ -31,7 +31,7 @@ FAULTS = {
             "assent._client.rescue.coins.RescueCoins._falling": property(
                 lambda coins: coins._outbid, lambda *_: None
             ),
-            "assent._client.payment_state.machine.PaymentState._outlives_stop": lambda *_: False,
+            "assent._client.payment_state.rules.machine.PaymentState._outlives_stop": lambda *_: False,
         },
     ),
     "keys are looked up in one wallet": (
@@ -47,7 +47,7 @@ FAULTS = {
     "equal payments are one bill": (
         "2",
         134,
-        {"assent._client.payment_state.model.Payment.is_own_bill": False},
+        {"assent._client.payment_state.rules.model.Payment.is_own_bill": False},
     ),
     "a refused coin is used again": (
         "5",

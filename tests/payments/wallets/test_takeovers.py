@@ -35,9 +35,9 @@ from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from chain.source import NotTaken
 from cluster.io.storage.store import Store
-from cluster.protocol.messages.signing import Request
-from cluster.protocol.records.own import BehindSign
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.messages.spending.signing import Request
+from cluster.protocol.records.client.own import BehindSign
+from cluster.protocol.records.client.payments import PaymentKind
 
 BALANCE = ["balance", "--wallet", SAVINGS]
 

@@ -17,8 +17,8 @@ from worlds.values import replace
 from cluster.io.settings.files import parse_settings, profile_of_text
 from policy.comparing.diff import Diff, Direction, compare
 from policy.comparing.implying import GROUNDED
-from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.judge import judge
+from policy.judging.when.conditions import CONDITIONS, said_of
 from policy.profile.payee_lists import packed, payees_digest
 from policy.profile.profile import Clause, Profile
 from policy.profile.read_values import Readers

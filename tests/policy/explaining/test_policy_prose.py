@@ -9,9 +9,9 @@ from policy.explaining.advice import ADVICE, advice
 from policy.explaining.prose import explain_profile
 from policy.explaining.prose_words import CONDITION_WORDS, SETTING_WORDS
 from policy.explaining.verdict import explain
-from policy.judging.conditions import CONDITIONS
 from policy.judging.judge import judge
 from policy.judging.registry import TAGS
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.profile import Profile
 from policy.profile.setting import SETTINGS
 from policy.quorum import NO_DEMANDS

@@ -31,9 +31,9 @@ from worlds.values import replace
 from policy.budget.book import Book
 from policy.budget.clock import ClockReading
 from policy.judging import tags
-from policy.judging.conditions import said_of
 from policy.judging.facts import ChainUnknown
 from policy.judging.judge import judge
+from policy.judging.when.conditions import said_of
 from policy.verdict import Outcome
 
 LARGE = "when: {balance_share_above: 10%}"

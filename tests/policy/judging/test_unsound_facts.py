@@ -8,10 +8,10 @@ from worlds.paying_members import policy
 from worlds.values import replace
 
 from cluster.io.settings.files import profile_of_texts
-from policy.judging import channel_tags
-from policy.judging.channels import LEAST_FEERATE, Opening, Standing, opening_violations
 from policy.judging.facts import Debts
 from policy.judging.judge import judge
+from policy.judging.lightning import channel_tags
+from policy.judging.lightning.channels import LEAST_FEERATE, Opening, Standing, opening_violations
 from policy.verdict import Outcome
 from taproot import ChannelPayment, Network, OutPoint, WalletPath
 from taproot.spend import MAX_MONEY_SATS, LoopTerms, spend_of_payment

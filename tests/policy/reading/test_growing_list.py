@@ -6,7 +6,7 @@ import pytest
 
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.strict_yaml import SettingsError
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from policy.comparing.diff import Direction, compare
 from policy.explaining.prose import explain_profile
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from profiles.harness import PROFILE, ROLES, facts, overlay, profile, wallet
 
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from policy.comparing.diff import Direction, compare
 from policy.explaining.prose import explain_profile
 from policy.judging.facts import AgeFacts

@@ -13,8 +13,8 @@ from profiles.harness import FRIEND, PROFILE, STRANGER, overlay, profile
 from cluster.io.settings.files import parse_settings, profile_of_text
 from policy.explaining.reference import reference
 from policy.explaining.reference_text import EXAMPLE
-from policy.judging.conditions import CONDITIONS
 from policy.judging.registry import TAGS
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.actions import Action, Ask, Wait
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import IntentRule, Profile

@@ -101,7 +101,7 @@ def with_listeners_and_a_return():
 def send(cluster, order, is_asked):
     """Send an order. A restored member's budgets are used up, so if it `is_asked` its owner approves."""
     try:
-        from cluster.features.channels.protocol.payments import PayInvoices, Progress
+        from cluster.features.channels.protocol.clients.payments import PayInvoices, Progress
     except ModuleNotFoundError:
         from cluster.channels.payments import PayInvoices, Progress
 

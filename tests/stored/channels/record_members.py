@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from stored.record_examples import example
 from worlds.world import TestIdentity
 
-from cluster.features.channels.protocol import orders
-from cluster.features.channels.protocol.addresses import Addresses
-from cluster.features.channels.protocol.chain import ChainTalk
-from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry, Summary
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces
-from cluster.features.channels.protocol.requests import CloseChannel, Request
-from cluster.features.channels.protocol.signing_orders import ClaimParts, Nonces
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Request
+from cluster.features.channels.protocol.members import orders
+from cluster.features.channels.protocol.members.addresses import Addresses
+from cluster.features.channels.protocol.members.chain import ChainTalk
+from cluster.features.channels.protocol.members.exchange import Answer, Ask, ShownEntry, Summary
+from cluster.features.channels.protocol.members.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.members.signing_orders import ClaimParts, Nonces
 from cluster.features.channels.signer.changes import Retired
 from cluster.features.channels.signer.fellows import _payloads
 from cluster.protocol.messages.channels import ChannelPayload

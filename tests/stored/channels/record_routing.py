@@ -25,7 +25,7 @@ from worlds.many_peers import Many
 from worlds.paper_loops import Looper, _adopt
 from worlds.reverse_provider import ReverseSwap
 
-from cluster.features.channels.protocol.payments import UseHint
+from cluster.features.channels.protocol.clients.payments import UseHint
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.log import Anchored, Record
 from lightning.invoices import Hint, write_invoice

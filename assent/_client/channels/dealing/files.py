@@ -15,7 +15,7 @@ from typing import IO
 from assent._client.channels.dealing.sizes import file_bytes, megabytes
 from cluster.errors import StateError, UsageError
 from cluster.features.channels.process.book_files import spare_bytes
-from cluster.features.channels.protocol.requests import BOOK_PIECE_BYTES
+from cluster.features.channels.protocol.clients.requests import BOOK_PIECE_BYTES
 from cluster.io.presence import is_file, paths_in
 from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 from cluster.io.storage.files import move, sync

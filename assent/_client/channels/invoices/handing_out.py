@@ -16,8 +16,8 @@ from assent._client.keeping import NotKept
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event, Level
-from cluster.protocol.records.payments import InvoiceRecord
-from cluster.protocol.requests.channel_results import ChannelWarning
+from cluster.protocol.records.client.payments import InvoiceRecord
+from cluster.protocol.requests.service.channel_results import ChannelWarning
 
 __all__ = ["InvoiceWarned", "cancel_and_keep", "create_and_keep", "once_kept", "only_kept"]
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.payments.intake import check_channel_wallet
 from assent._client.channels.receivable import theft_warning, warnings_for
-from assent._client.payment_state.channel_index import StoredInvoice
+from assent._client.payment_state.database.channel_index import StoredInvoice
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.driving.waiting import has_service
 from assent._client.session import ClientSession
@@ -21,9 +21,9 @@ from assent._client.settings.service_config import has_public_routes
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, Refused, UsageError
 from cluster.protocol.inputs.destinations import parse_invoice
-from cluster.protocol.requests.channel_results import ChannelWarning, ChannelWarningCode
+from cluster.protocol.requests.service.channel_results import ChannelWarning, ChannelWarningCode
 from policy.profile.wording import shown
-from taproot.invoices import is_lightning
+from taproot.lightning.invoices import is_lightning
 
 __all__ = [
     "InvoiceStatus",

@@ -12,19 +12,24 @@ from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
 from assent._client.channels.receivable import has_recent_warnings, shortfall_error, warnings_for
-from assent._client.payment_state.channel_index import StoredInvoice
+from assent._client.payment_state.database.channel_index import StoredInvoice
 from assent._client.payments.driving.waiting import has_service
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Misbehaviour, Refused, UsageError
+from cluster.features.channels.protocol.clients.payments import (
+    MAX_BATCH,
+    AddInvoices,
+    InvoiceNews,
+    NewInvoice,
+)
+from cluster.features.channels.protocol.clients.receivable import Shortfall
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
-from cluster.features.channels.protocol.receivable import Shortfall
-from cluster.protocol.records.payments import InvoiceRecord
+from cluster.protocol.records.client.payments import InvoiceRecord
 from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
 from policy.profile.wording import shown
-from taproot.invoices import NotProven
+from taproot.lightning.invoices import NotProven
 from taproot.spend import Invoice
 
 __all__ = ["issue", "verified_invoice"]

@@ -12,14 +12,20 @@ from msgspec.structs import replace
 from assent._client.channels.invoice_proofs import paid_record
 from assent._client.channels.invoices.unstored import mac_key, mac_of
 from assent._client.channels.news_line import NewsLine
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.reporting import Reporter
-from cluster.devices.host_call import HostCall
-from cluster.features.channels.protocol.payments import MAX_BATCH, AskInvoices, AskReceipts, InvoiceNews, News
+from cluster.devices.queries.host_call import HostCall
+from cluster.features.channels.protocol.clients.payments import (
+    MAX_BATCH,
+    AskInvoices,
+    AskReceipts,
+    InvoiceNews,
+    News,
+)
 from cluster.features.channels.protocol.unstored import LIFE_S, read_metadata
 from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.client.payments import InvoiceRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import InvoiceRecord
 from lightning.values import decode
 
 __all__ = ["ReceiptWatch"]

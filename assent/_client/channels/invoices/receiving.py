@@ -13,15 +13,15 @@ from assent._client.channels.invoice_locks import forgotten_invoices
 from assent._client.channels.invoice_proofs import LATE_MS, paid_record, proves_payment
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.results import refresh_books
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.driving.waiting import has_service
 from assent._client.session import ClientSession
 from assent._client.settings.service_config import has_public_routes
 from assent._client.syncing.state import SyncedWallet
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import Misbehaviour, PeerError, Waiting
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.payments import (
     BEING_PAID,
     MAX_BATCH,
     AskInvoices,
@@ -30,9 +30,9 @@ from cluster.features.channels.protocol.payments import (
     News,
     PaymentAsks,
 )
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.protocol.machine.pacing import Backoff
-from cluster.protocol.records.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
+from cluster.protocol.records.client.payments import InvoiceCancelledRecord, InvoicePaidRecord, InvoiceRecord
 
 __all__ = [
     "InvoiceWatch",

@@ -10,15 +10,15 @@ from typing import NamedTuple
 
 from assent._client.channels.invoices.invoicing import verified_invoice
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.payments import (
     InvoiceNews,
     NewInvoice,
     News,
     SignInvoices,
     UnstoredInvoice,
 )
-from cluster.features.channels.protocol.receivable import Shortfall
+from cluster.features.channels.protocol.clients.receivable import Shortfall
+from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.unstored import LIFE_S, MAC_BYTES, Metadata, route_field
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.wallets.wallet import Wallet

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 
 from cluster.errors import UsageError
-from cluster.protocol.records.payments import MAX_KEY_CHARS
+from cluster.protocol.records.client.payments import MAX_KEY_CHARS
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = ["InvoiceWish"]

@@ -22,19 +22,19 @@ from assent._client.channels.loop_out import rules
 from assent._client.channels.loop_out.rules import CLAIM_VSIZE, DEPTH, SAFE_BLOCKS, Locked
 from assent._client.channels.loop_out.watching import LockupWatch
 from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import is_proof_overdue, loop_of, open_loops
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.rules.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payments.driving.unsent_claims import UnsentNote, may_be_revealed
 from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from chain.agreeing import CrossChecked
 from chain.source import ChainFault, ChainTx, NoEvidence, Source, Tip
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.client.loop_outs import LoopClaim, LoopOutRecord
+from cluster.protocol.records.client.payments import StopReason, StopRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.loop_outs import LoopClaim, LoopOutRecord
-from cluster.protocol.records.payments import StopReason, StopRecord
 from lightning.bolt3.tx import Output
 from taproot import CHANGE, WalletPath
 from taproot.build import DUST_SATS

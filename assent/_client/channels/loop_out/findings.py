@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import all_loops, open_loops
-from cluster.admin.channel_replies import ChannelFinding
+from cluster.admin.control.channel_replies import ChannelFinding
 
 __all__ = ["AUTO_KEY", "FAILING", "loop_findings"]
 

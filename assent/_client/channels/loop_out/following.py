@@ -12,9 +12,9 @@ from assent._client.channels.loop_out.results import LoopOut, LoopOutStatus, fai
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payments.driver import PaymentDriver
 from assent._client.keeping import NotKept
-from assent._client.payment_state.by_channel import SENDING
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import loop_of
+from assent._client.payment_state.rules.by_channel import SENDING
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.driving.unsent_claims import has_claims_out, may_be_revealed
 from assent._client.payments.driving.waiting import LOOK_EVERY_S, has_service

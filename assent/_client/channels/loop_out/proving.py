@@ -17,12 +17,12 @@ from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import open_loops
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError
+from cluster.features.channels.protocol.clients.payments import News
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
-from cluster.features.channels.protocol.payments import News
-from cluster.protocol.records.loop_outs import LoopOutRecord
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn, takers
+from cluster.protocol.records.client.loop_outs import LoopOutRecord
 from taproot import CHANGE, WalletPath
 
 __all__ = ["Prover"]

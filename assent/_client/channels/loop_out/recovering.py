@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from assent._client.channels.loop_secrets import open_from_order, sealing_key
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.orders import with_invoice
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import loop_with_hash
-from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.order import Order
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
@@ -22,17 +22,17 @@ from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, Request
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     ChannelResultRecord,
     PaymentKind,
 )
+from cluster.protocol.records.log import Body
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import read_order
 from lightning.preimages import hash_of
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 
 __all__ = ["LoopSearch"]
 

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from assent._client.channels.kept import never_confirmed
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import all_loops, open_loops
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.errors import channel_failure
 from assent._client.payments.wording import explain_channel, explain_stop
 from cluster.errors import ChainError, ClusterError, Misbehaviour, NoQuorum, UsageError, one_line
-from cluster.protocol.records.loop_outs import LoopOutRecord
+from cluster.protocol.records.client.loop_outs import LoopOutRecord
 from taproot import CHANGE, WalletPath
 
 __all__ = ["LoopOut", "LoopOutStatus", "failure_of", "find_loop_out", "list_loop_outs", "loop_out_of"]

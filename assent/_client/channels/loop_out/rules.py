@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from chain.source import ChainTx, Tip, unsigned
-from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES
-from cluster.protocol.records.loop_outs import LoopClaim, LoopOffer
+from cluster.features.channels.protocol.members.loop_returns import MAX_LOCKUP_BYTES
+from cluster.protocol.records.client.loop_outs import LoopClaim, LoopOffer
 from lightning.bolt3.tx import REPLACEABLE, Input, Outpoint, Output, Tx
 from lightning.fee_ladder import Bid, Ladder, broadcast_limit_sats
 from policy.profile.wording import sats

@@ -21,8 +21,8 @@ from assent._client.channels.payments.intake import (
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.channels.payments.settling import ask_quote
 from assent._client.lightning.status import connector_of
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.loop_outs import all_loops, loop_of
-from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
@@ -34,8 +34,8 @@ from assent._client.syncing.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import Refused, StateError, UsageError, one_line
 from cluster.io.walletdb.provider import ask_reverse
-from cluster.protocol.records.loop_outs import LoopOffer, LoopOutRecord
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.loop_outs import LoopOffer, LoopOutRecord
+from cluster.protocol.records.client.tokens import TokenRecord
 from policy.profile.wording import sats
 from taproot.spend import MAX_MONEY_SATS
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from assent._client.channels.loop_out.rules import DEPTH, Locked
 from chain.source import ChainFault, Source, Tip
-from cluster.protocol.records.loop_outs import LoopOffer
+from cluster.protocol.records.client.loop_outs import LoopOffer
 from lightning.bolt3.tx import Outpoint
-from taproot.reverse_swaps import reverse_lockup
+from taproot.lightning.reverse_swaps import reverse_lockup
 
 __all__ = ["LockupWatch"]
 

@@ -32,7 +32,7 @@ from assent._client.payments.wording import node_text
 from assent._client.session import ClientSession
 from assent._client.syncing.state import KnownWallet, SyncedWallet
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [

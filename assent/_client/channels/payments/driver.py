@@ -17,17 +17,17 @@ from assent._client.channels.payments.requests import expiry, next_to_request, r
 from assent._client.channels.payments.results import has_results, store_results
 from assent._client.channels.payments.store_gate import StoreGate
 from assent._client.channels.payments.verdicts import VerdictWatch
-from assent._client.payment_state.by_channel import UNDECIDED
-from assent._client.payment_state.channel_index import Requested
-from assent._client.payment_state.model import Payment
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.database.channel_index import Requested
+from assent._client.payment_state.events.reporting import Reporter
+from assent._client.payment_state.rules.by_channel import UNDECIDED
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.errors import trouble_error
 from assent._client.session import ClientSession
 from assent._client.syncing.state import SyncedWallet
-from cluster.devices.host_call import HostCall
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.payments import (
     MAX_BATCH,
     AskInvoices,
     AskQuote,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import time
 
-from assent._client.payment_state.model import life_ms
-from assent._client.payment_state.sources import source_name
+from assent._client.payment_state.database.sources import source_name
+from assent._client.payment_state.rules.model import life_ms
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.order import Order
@@ -17,8 +17,8 @@ from assent._client.payments.repeats.bills import Earlier, Match
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ConfigError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.client.payments import ChannelOrderRecord, PaymentRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import ChannelOrderRecord, PaymentRecord
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Invoice
 

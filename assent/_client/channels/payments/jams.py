@@ -12,10 +12,16 @@ from contextlib import suppress
 from itertools import zip_longest
 
 from assent._client.channels.news_line import NewsLine
-from assent._client.payment_state.channel_index import ChannelIndex
-from cluster.devices.host_call import HostCall
+from assent._client.payment_state.database.channel_index import ChannelIndex
+from cluster.devices.queries.host_call import HostCall
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol.payments import MAX_BATCH, MAX_SCREENED, AskNeeds, AskQuote, News
+from cluster.features.channels.protocol.clients.payments import (
+    MAX_BATCH,
+    MAX_SCREENED,
+    AskNeeds,
+    AskQuote,
+    News,
+)
 
 __all__ = ["Jams"]
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from assent._client.payments.order import Order, output_of
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import check_has_amount, invoice_to_pay
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Invoice, Network
 from taproot.spend import MAX_MONEY_SATS
 

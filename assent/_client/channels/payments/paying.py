@@ -12,7 +12,7 @@ from assent._client.channels.payments.intake import (
     invoice_of,
     repeated_payment,
 )
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.commands.command import PaymentCommand
@@ -23,7 +23,7 @@ from assent._client.payments.planning.plan import Plan
 from assent._client.payments.repeats.bills import Earlier
 from assent._client.payments.results.results import PaymentResult
 from assent._client.payments.wording import node_text
-from cluster.protocol.records.payments import Role
+from cluster.protocol.records.client.payments import Role
 
 __all__ = ["pay_by_channel"]
 

@@ -10,13 +10,13 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.model import Payment
 from cluster.errors import one_line
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import News, PaymentNews, PayTrouble
+from cluster.features.channels.protocol.clients.payments import News, PaymentNews, PayTrouble
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.client.payments import ChannelResultRecord, StopReason, StopRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import ChannelResultRecord, StopReason, StopRecord
 from lightning.group import Group
 from lightning.log import state as log
 from lightning.log.certificates import check_verdicts, ends_in

@@ -23,9 +23,9 @@ from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.swaps import Swaps
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.requests import invoice_payloads as payloads
+from cluster.protocol.requests.service import invoice_payloads as payloads
 from taproot import Invoice
-from taproot.invoices import NotProven, read_invoice
+from taproot.lightning.invoices import NotProven, read_invoice
 
 __all__ = ["pay_by_channels", "pay_chosen_amount"]
 

@@ -12,22 +12,22 @@ from itertools import islice, zip_longest
 from assent._client.channels.loop_secrets import LoopSecrets, sealing_key
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.jams import Jams
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loop_outs import loop_of
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.by_channel import SENDING, UNDECIDED, ByChannel
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.driving.request_notes import note_text, origin_name
 from assent._client.payments.programs.request_share import RequestShare
 from assent._client.stops.tagging import Tagger
 from cluster.errors import StateError
-from cluster.features.channels.protocol.payments import News
+from cluster.features.channels.protocol.clients.payments import News
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.process.device_connection import now
 from cluster.protocol.keys.seed import ConnectionKeys
 from cluster.protocol.messages.kinds import NO_ID, Request
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.records.payments import (
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
+from cluster.protocol.records.client.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     PaymentRecord,
@@ -39,7 +39,7 @@ from cluster.protocol.requests.notes import write_note
 from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
 from cluster.protocol.requests.subject import read_once
 from lightning.log.state import MAX_PAYMENTS
-from taproot.invoices import NotProven, read_invoice
+from taproot.lightning.invoices import NotProven, read_invoice
 from taproot.spend import offer_of
 
 __all__ = ["expiry", "next_to_request", "request_or_stop"]

@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from assent._client.channels.accounting.forwards import ForwardWatch
+from assent._client.channels.accounting.history import HistoryUpkeep
+from assent._client.channels.accounting.movements import MovementWatch
 from assent._client.channels.capacity import refresh_capacity
-from assent._client.channels.forwards import ForwardWatch
-from assent._client.channels.history import HistoryUpkeep
-from assent._client.channels.movements import MovementWatch
 from assent._client.channels.news_line import NewsLine
 from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
-from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.database.channel_index import Requested
+from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.rules.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payments.driving.waiting import has_service
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError
+from cluster.features.channels.protocol.clients.payments import AskPayments, News, PaymentNews
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.payments import AskPayments, News, PaymentNews
-from cluster.features.channels.protocol.requests import Status
 from cluster.protocol.records.log import Body
 
 __all__ = ["catch_up", "has_results", "refresh_books", "store_results"]

@@ -13,10 +13,10 @@ from assent._client.channels.payments.driver import REPEAT_S, PaymentDriver
 from assent._client.channels.payments.proofs import trouble_of
 from assent._client.channels.payments.results import refresh_books
 from assent._client.keeping import NotKept
-from assent._client.payment_state.by_channel import SENDING, UNDECIDED
 from assent._client.payment_state.loop_outs import loop_of
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment, Status
+from assent._client.payment_state.rules.by_channel import SENDING, UNDECIDED
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment, Status
 from assent._client.payments.commands.command import PROMPT_S, PaymentCommand
 from assent._client.payments.driving.unsent_claims import may_be_revealed
 from assent._client.payments.driving.waiting import has_service
@@ -28,8 +28,8 @@ from assent._client.payments.wording import explain_channel
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event, Level
 from cluster.errors import AuthenticationError, ClusterError, Misbehaviour, PeerError, Waiting
-from cluster.features.channels.protocol.payments import AskQuote, News, Quote
-from cluster.protocol.records.payments import Role
+from cluster.features.channels.protocol.clients.payments import AskQuote, News, Quote
+from cluster.protocol.records.client.payments import Role
 from taproot import Invoice
 
 __all__ = ["ask_quote", "settle"]

@@ -17,10 +17,10 @@ from assent._client.channels.payments.events import AddressChosen, InvoiceAsked,
 from assent._client.channels.payments.fallback import guarding_fallback, refusal_of
 from assent._client.channels.payments.orders import with_invoice
 from assent._client.datadir.held_programs import forgotten_source, hold_of
+from assent._client.payment_state.database.payee_texts import texts_of
+from assent._client.payment_state.database.sources import SourceBill, paying_source, source_name
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import InvoiceStage
-from assent._client.payment_state.payee_texts import texts_of
-from assent._client.payment_state.sources import SourceBill, paying_source, source_name
+from assent._client.payment_state.rules.model import InvoiceStage
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.commands.following import synced_earlier
@@ -34,12 +34,12 @@ from assent._client.payments.wording import msats
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Misbehaviour, NoQuorum, PeerError, Refused, UsageError
 from cluster.protocol.inputs.sources import Source
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.payment_results import PayeeTexts
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.payment_results import PayeeTexts
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import Invoice, Network
-from taproot.invoices import NotProven, read_invoice
-from taproot.offers import Offer
+from taproot.lightning.invoices import NotProven, read_invoice
+from taproot.lightning.offers import Offer
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = [

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 from assent._client.channels.kept import has_store, indexed_height, is_kept_to, never_confirmed
 from assent._client.channels.news_line import NewsLine
-from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.database.channel_index import Requested
 from assent._client.payment_state.ledger import Ledger
-from cluster.devices.host_call import HostCall
-from cluster.features.channels.protocol.payments import MAX_BATCH, AskPayments
-from cluster.protocol.records.payments import ChannelRequestRecord
+from cluster.devices.queries.host_call import HostCall
+from cluster.features.channels.protocol.clients.payments import MAX_BATCH, AskPayments
+from cluster.protocol.records.client.payments import ChannelRequestRecord
 
 __all__ = ["StoreGate"]
 

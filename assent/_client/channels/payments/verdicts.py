@@ -6,9 +6,9 @@ import os
 from collections.abc import Sequence
 
 from assent._client.channels.news_line import NewsLine
-from assent._client.payment_state.by_channel import UNDECIDED
-from assent._client.payment_state.channel_index import Requested
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.database.channel_index import Requested
+from assent._client.payment_state.events.reporting import Reporter
+from assent._client.payment_state.rules.by_channel import UNDECIDED
 from assent._client.signing.phones import known_phones
 from assent._client.signing.verdicts import NodeVerdict, Verdicts
 from assent._client.syncing.state import SyncedWallet

@@ -7,11 +7,11 @@ from contextlib import suppress
 
 from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice, find_invoice
 from assent._client.syncing.state import SyncedWallet
-from cluster.features.channels.protocol.requests import Status
-from cluster.protocol.requests.channel_results import Channel, ChannelCondition
+from cluster.features.channels.protocol.clients.requests import Status
+from cluster.protocol.requests.service.channel_results import Channel, ChannelCondition
 from lightning.invoices import read_payable
 from lightning.log.queries import receivable_msat
-from taproot.invoices import NotProven
+from taproot.lightning.invoices import NotProven
 
 __all__ = ["in_words", "naming", "others_until_s"]
 

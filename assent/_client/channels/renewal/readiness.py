@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 from assent._client.channels.listing import ChannelList
-from cluster.features.channels.protocol.requests import Status
-from cluster.protocol.requests.channel_results import Channel, ChannelCondition, ChannelWarningCode, short_id
+from cluster.features.channels.protocol.clients.requests import Status
+from cluster.protocol.requests.service.channel_results import (
+    Channel,
+    ChannelCondition,
+    ChannelWarningCode,
+    short_id,
+)
 
 __all__ = ["why_not_forwarding", "why_not_ready"]
 

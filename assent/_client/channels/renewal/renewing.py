@@ -10,17 +10,17 @@ from functools import partial
 
 from msgspec import Struct
 
-from assent._client.channels.accepting import peer_command
-from assent._client.channels.book_copies import BookCopies
-from assent._client.channels.books import ensure_book, needs_book
-from assent._client.channels.closing import Closing, close_channel
+from assent._client.channels.closing.closing import Closing, close_channel
 from assent._client.channels.dealing.sizes import BookSize
-from assent._client.channels.funding import Funding
 from assent._client.channels.host_link import HostLink, host_link
 from assent._client.channels.invoices.invoices import refresh_invoices
 from assent._client.channels.listing import find_channel
 from assent._client.channels.offers import offers_of
-from assent._client.channels.opening import open_channel
+from assent._client.channels.opening.accepting import peer_command
+from assent._client.channels.opening.book_copies import BookCopies
+from assent._client.channels.opening.books import ensure_book, needs_book
+from assent._client.channels.opening.funding import Funding
+from assent._client.channels.opening.opening import open_channel
 from assent._client.channels.peers import Peer
 from assent._client.channels.renewal.events import (
     ForwardingMoved,
@@ -42,13 +42,18 @@ from assent._client.channels.successors.finding import (
 from assent._client.channels.successors.plans import Plan, PlanFile
 from assent._client.payments.commands.command import PaymentCommand
 from cluster.errors import ClusterError, Refused, UsageError, Waiting
-from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
-from cluster.features.channels.protocol.books import Taker
-from cluster.features.channels.protocol.lost_books import lost_book
+from cluster.features.channels.protocol.clients.abilities import abilities_of, total_receivable_msat
+from cluster.features.channels.protocol.clients.books import Taker
+from cluster.features.channels.protocol.clients.lost_books import lost_book
 from cluster.io.presence import exists
-from cluster.protocol.requests.channel_results import Channel, ChannelCondition, ChannelPhase, short_id
+from cluster.protocol.requests.service.channel_results import (
+    Channel,
+    ChannelCondition,
+    ChannelPhase,
+    short_id,
+)
 from curve import tagged_hash
-from policy.judging import channel_tags
+from policy.judging.lightning import channel_tags
 from policy.profile.wording import sats
 
 __all__ = ["Renewal", "Renewed", "cancel_renewal", "renew_channel"]

@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from assent._client.channels.dealing.sizes import BookSize
-from assent._client.channels.opening import Opening
+from assent._client.channels.opening.opening import Opening
 from assent._client.channels.peers import Peer
 from assent._client.channels.successors.finding import Successor
 from assent._client.payments.fees import Fee
 from cluster.errors import UsageError
-from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
+from cluster.protocol.requests.service.channel_results import Channel, ChannelPhase, short_id
 from policy.profile.wording import sats
 
 __all__ = ["Renewal", "check_fits"]

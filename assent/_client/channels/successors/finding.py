@@ -12,13 +12,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from assent._client.channels.funding import Funding, withdraw
+from assent._client.channels.opening.funding import Funding, withdraw
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, StateError
-from cluster.features.channels.protocol.requests import Status
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.io.presence import exists, paths_in
 from cluster.io.storage.files import read_private, write_private
-from cluster.protocol.requests.channel_results import Channel, ChannelPhase
+from cluster.protocol.requests.service.channel_results import Channel, ChannelPhase
 from curve import tagged_hash
 from lightning.log.state import Stage
 from lightning.values import Sats, Value, decode, encode

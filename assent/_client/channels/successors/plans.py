@@ -8,21 +8,21 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.listing import ChannelList
+from assent._client.channels.opening.book_copies import BookCopies
 from assent._client.channels.successors.finding import ENDING, Invitations, funding_ids, read_file
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.payment_state.channel_accounts import read_accounts
 from assent._client.syncing.state import KnownWallet, stored_wallet
 from cluster.errors import StateError
+from cluster.features.channels.protocol.clients.requests import Status
 from cluster.features.channels.protocol.reports import BookBits
-from cluster.features.channels.protocol.requests import Status
 from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.party import opened
-from cluster.protocol.records.channel_accounts import AccountStage
-from cluster.protocol.requests.channel_results import Channel, ChannelPhase, short_id
+from cluster.protocol.records.client.channel_accounts import AccountStage
+from cluster.protocol.requests.service.channel_results import Channel, ChannelPhase, short_id
 from lightning.values import U32, Sats, Value, encode
 
 __all__ = ["Plan", "PlanFile", "unfinished_renewals", "with_renewals"]

@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
+from assent._client.payment_state.database.listed_spends import ListedSpend
 from assent._client.payment_state.importing import listed_records
-from assent._client.payment_state.listed_spends import ListedSpend
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment, life_ms
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment, life_ms
 from assent._client.payments.commands.command import PaymentCommand
 from assent._client.payments.drafting.drafting import AttemptTerms, record_of, selector_for
 from assent._client.payments.drafting.finish_checks import check_may_finish, check_not_frozen, check_still_due
@@ -26,7 +26,7 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event, Level
 from cluster.errors import ChainError, UsageError
-from cluster.protocol.records.payments import Role, StopReason, StopRecord
+from cluster.protocol.records.client.payments import Role, StopReason, StopRecord
 from policy.profile.wording import sats
 from taproot.choose import Draft
 

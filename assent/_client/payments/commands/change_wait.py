@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.rules.model import Attempt
 from assent._client.payments.drafting.coins import MAX_ANCESTORS
 from assent._client.payments.driving.steps import STALL_S, Steps
 from assent._client.payments.driving.waiting import expects_change

@@ -52,7 +52,7 @@ from assent._client.session import ClientSession
 from assent._client.stops.sending import StopsUnsigned, send_new_stops
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
-from cluster.protocol.records.payments import PaymentKind, Role
+from cluster.protocol.records.client.payments import PaymentKind, Role
 
 __all__ = ["PROMPT_S", "PaymentCommand"]
 

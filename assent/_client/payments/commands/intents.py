@@ -12,7 +12,7 @@ from pathlib import Path
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.keeping import keep
-from assent._client.payment_state.intents import promised_coins
+from assent._client.payment_state.database.intents import promised_coins
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.session import ClientSession
@@ -24,7 +24,7 @@ from cluster.io.storage.files import write_public
 from cluster.process.party import Party, opened
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, decode, encode
 from cluster.protocol.messages.kinds import SignedMessage
-from cluster.protocol.records.payments import IntentRecord, PaymentKind
+from cluster.protocol.records.client.payments import IntentRecord, PaymentKind
 from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
 from taproot import Network, OutPoint, is_lightning_payee
 

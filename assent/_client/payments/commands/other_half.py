@@ -19,7 +19,7 @@ from assent._client.payments.repeats.other_clients import (
 )
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, ClusterError, UsageError
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 
 __all__ = ["check_address_half", "check_before_queueing", "check_invoice_half", "check_keeps_way"]
 

@@ -17,7 +17,7 @@ from cluster.protocol.requests import bill_questions as codes
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject, read_once
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
-from policy.judging.channel_tags import INVOICE_TWICE
+from policy.judging.lightning.channel_tags import INVOICE_TWICE
 from taproot import Invoice
 
 __all__ = ["Remembered", "ask_members", "check_with_members", "may_lack_payments"]

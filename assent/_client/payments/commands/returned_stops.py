@@ -8,9 +8,9 @@ from contextlib import closing, suppress
 from assent._client.datadir.held_programs import hold_of
 from assent._client.datadir.records import reading_records, wallets_of_client
 from assent._client.keeping import uses_store
-from assent._client.payment_state.doubts import open_bills
+from assent._client.payment_state.database.doubts import open_bills
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.batches import batch_without
@@ -21,11 +21,11 @@ from cluster.errors import StateError
 from cluster.process.device_connection import now
 from cluster.process.party import Party
 from cluster.protocol.board.statements import Kept
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.tags import WithdrawnPayment, tag_in
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.tags import WithdrawnPayment, tag_in
-from cluster.protocol.records.own import BehindSign, ClientBehind
-from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.records.client.own import BehindSign, ClientBehind
+from cluster.protocol.records.client.payments import StopReason, StopRecord
 from cluster.protocol.records.tags import WithdrawalsReturned
 
 __all__ = ["apply_returned_stops", "apply_stops"]

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from assent._client.payment_state.channel_accounts import has_accounts
-from assent._client.payment_state.intents import promised_coins
+from assent._client.payment_state.database.intents import promised_coins
 from assent._client.payment_state.loop_outs import kept_coins
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
 from assent._client.payment_state.nearest_labels import coin_labels
 from assent._client.payment_state.refused_coins import Objection
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.repeats.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.syncing.state import SyncedWallet

@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from assent._client.events import CoinsSpent
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.nearest_labels import coin_labels
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payments.drafting.coins import Use, classify
 from assent._client.payments.drafting.intending import check_fits, intent_coin, named_coin
 from assent._client.payments.drafting.selection import Selector, unlocked_coins
@@ -19,7 +19,13 @@ from assent._client.payments.repeats.other_clients import pending_elsewhere, spe
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
-from cluster.protocol.records.payments import AttemptRecord, IntentRecord, PaymentKind, PaymentRecord, Role
+from cluster.protocol.records.client.payments import (
+    AttemptRecord,
+    IntentRecord,
+    PaymentKind,
+    PaymentRecord,
+    Role,
+)
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent
 from cluster.protocol.requests.subject import Subject, read_once

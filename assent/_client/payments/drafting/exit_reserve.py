@@ -11,13 +11,13 @@ from assent._client.payment_state.channel_accounts import (
     read_accounts,
     read_exit_terms,
 )
-from assent._client.payment_state.model import FINAL_DEPTH
+from assent._client.payment_state.rules.model import FINAL_DEPTH
 from assent._client.syncing.state import SyncedWallet
 from cluster.io.walletdb.database import Utxo
-from cluster.protocol.records.channel_accounts import AccountStage, ChannelAccountRecord
-from cluster.protocol.records.payment_terms import OnChain
+from cluster.protocol.records.client.channel_accounts import AccountStage, ChannelAccountRecord
+from cluster.protocol.records.client.payment_terms import OnChain
 from lightning.values import MAX_HTLCS
-from policy.judging.exit_coins import FEE_COINS, exit_rate, exits_cost_sats, missing_coin_sats
+from policy.judging.lightning.exit_coins import FEE_COINS, exit_rate, exits_cost_sats, missing_coin_sats
 from taproot import Coin, OutPoint
 from taproot.build import by_amount
 from taproot.coin_search import SumSearch

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from assent._client.payment_state.database.listed_spends import ListedSpend
 from assent._client.payment_state.importing import imported_id
-from assent._client.payment_state.listed_spends import ListedSpend
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, LONG_LIFE_MS, Payment, fingerprint
 from assent._client.payment_state.refusals import was_refused
 from assent._client.payment_state.refused_coins import COIN_FROZEN
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import HOLDING, LONG_LIFE_MS, Payment, fingerprint
 from assent._client.payments.drafting.drafting import read_payment
 from assent._client.payments.repeats.other_clients import spends_elsewhere
 from assent._client.payments.wording import shown_txid
@@ -18,7 +18,7 @@ from assent._client.signing.forecasts import forecast
 from assent._client.syncing.state import SyncedWallet
 from cluster.devices.sweep import sweep
 from cluster.errors import ChainError, ClusterError, Refused
-from cluster.protocol.records.payments import PaymentKind, PaymentOutput
+from cluster.protocol.records.client.payments import PaymentKind, PaymentOutput
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["check_may_finish", "check_not_frozen", "check_still_due"]

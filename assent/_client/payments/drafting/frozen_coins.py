@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt
 from assent._client.payment_state.refused_coins import COIN_FROZEN, Objection, refusal_codes
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt
 from assent._client.payments.drafting.drafting import read_payment
 from assent._client.session import ClientSession
 from assent._client.signing.forecasts import forecast

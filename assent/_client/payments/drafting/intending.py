@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection
 from typing import ClassVar
 
-from assent._client.payment_state.model import LONG_LIFE_MS, Attempt
+from assent._client.payment_state.rules.model import LONG_LIFE_MS, Attempt
 from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.selection import Selector
 from assent._client.payments.order import Intending
@@ -16,9 +16,9 @@ from assent.events import Event, Level
 from cluster.admin.dates import local_date
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.messages.codec import BadMessage, MessageSigner
-from cluster.protocol.messages.intent import MAX_PAYMENTS
 from cluster.protocol.messages.kinds import SignedMessage
-from cluster.protocol.records.payments import AttemptRecord, PaymentOutput
+from cluster.protocol.messages.spending.intent import MAX_PAYMENTS
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentOutput
 from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
 from policy.profile.wording import counted, sats
 from taproot import OutPoint, Spend

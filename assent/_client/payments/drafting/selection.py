@@ -7,14 +7,14 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
 from assent._client.payment_state.channel_accounts import in_channels_advice
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payments.drafting.coins import CoinSet, Use, has_room
 from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
 from cluster.io.walletdb.database import Utxo
-from cluster.protocol.records.payments import StopReason
+from cluster.protocol.records.client.payments import StopReason
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
 from taproot import Payment as Output

@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterator
 from itertools import islice
 from operator import itemgetter
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment
 from assent._client.syncing.state import SyncedWallet
 from taproot import OutPoint
 from taproot.build import DUST_SATS

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack, suppress
 
 from assent._client.keeping import is_kept, keep
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.driving.signer import open_request, with_delay
 from assent._client.payments.wording import cancel_advice

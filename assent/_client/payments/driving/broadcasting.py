@@ -13,8 +13,8 @@ from assent._client.events import Broadcast
 from assent._client.keeping import NotKept, is_kept, keep, must_keep
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.events import BroadcastFailed, RebroadcastFailed
 from assent._client.payments.wording import PAYEE_HAS_SPENT, shown_txid
@@ -22,7 +22,7 @@ from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from chain.source import ChainFault, NoEvidence, NotTaken, Sender
 from cluster.errors import ChainError, ClusterError
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.records.client.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
 
 if TYPE_CHECKING:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.refused_coins import with_refusal
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority, conforms
 from assent._client.payments.drafting.drafting import (
@@ -28,12 +28,12 @@ from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import NoQuorum, Refused, Waiting
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.messages.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
+from cluster.protocol.messages.changes.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
-from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.records.client.payments import PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.notes import fitted_names, write_note
-from policy.judging.channel_tags import INVOICE_TWICE
+from policy.judging.lightning.channel_tags import INVOICE_TWICE
 from policy.judging.tags import OWNER_NO
 from policy.profile.named_wallets import WALLET
 from taproot.choose import Draft

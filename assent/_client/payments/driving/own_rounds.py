@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from contextlib import ExitStack
 
-from assent._client.payment_state.model import Attempt, OpenRequest, Payment
+from assent._client.payment_state.rules.model import Attempt, OpenRequest, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.driving.attending import AttendedRequests
@@ -17,7 +17,7 @@ from assent._client.session import ClientSession
 from assent._client.stops.tagging import Tagger
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError
-from cluster.protocol.records.payments import Role
+from cluster.protocol.records.client.payments import Role
 
 __all__ = ["OwnRounds"]
 

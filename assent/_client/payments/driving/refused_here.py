@@ -19,9 +19,9 @@ from assent._client.payments.planning.plan import Plan, Planner, commit
 from assent._client.payments.planning.replacing import ReplacementPlanner
 from assent._client.syncing.state import SyncedWallet
 from assent.node import Node
-from cluster.admin.pending import RequestShown
+from cluster.admin.control.pending import RequestShown
 from cluster.errors import ClusterError, Refused, UsageError
-from cluster.protocol.records.payments import Origin, PaymentKind, Role
+from cluster.protocol.records.client.payments import Origin, PaymentKind, Role
 
 __all__ = ["WITHDRAWN_BY_REFUSAL", "is_shared_withdrawal", "plan_withdrawal", "withdraw_if_refused"]
 

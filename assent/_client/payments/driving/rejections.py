@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
-from cluster.protocol.records.payments import PaymentKind
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
+from cluster.protocol.records.client.payments import PaymentKind
 
 __all__ = ["is_stopped_by"]
 

@@ -8,13 +8,18 @@ from itertools import islice
 
 from assent._client.datadir.records import wallets_of_client
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.tokens.tokens import read_tokens
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import ConnectionKeys
-from cluster.protocol.records.payments import AttemptRecord, ChannelOrderRecord, QueuedRecord, RenewedRecord
+from cluster.protocol.records.client.payments import (
+    AttemptRecord,
+    ChannelOrderRecord,
+    QueuedRecord,
+    RenewedRecord,
+)
 
 __all__ = ["reissue_instructions"]
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.payee_texts import texts_of
+from assent._client.payment_state.database.payee_texts import texts_of
 from cluster.io.walletdb.database import WalletDb
-from cluster.protocol.records.payments import Origin, PaymentRecord
+from cluster.protocol.records.client.payments import Origin, PaymentRecord
 
 __all__ = ["note_text", "origin_name"]
 

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from assent._client.keeping import UploadAlarm
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payments.driving.broadcasting import Broadcaster, FirstBroadcasts
 from assent._client.payments.driving.driver import Driver
 from assent._client.payments.repeats.other_clients import look_at_other_clients

@@ -10,8 +10,8 @@ from typing import Protocol
 
 from assent._client.datadir.records import reading_records
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import LONG_LIFE_MS, Attempt, Payment
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import LONG_LIFE_MS, Attempt, Payment
 from assent._client.payments.drafting.drafting import as_usage_error
 from assent._client.signing.closing import record_closed
 from assent._client.signing.errors import SENDER_REFUSED
@@ -21,7 +21,7 @@ from assent._client.signing.verdicts import NodeVerdict, has_judged
 from assent._client.syncing.state import SyncedWallet
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.errors import ClusterError
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import HOURS
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.rules.model import Attempt
 
 __all__ = ["STALL_S", "Steps"]
 

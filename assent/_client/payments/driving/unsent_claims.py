@@ -16,7 +16,7 @@ from cluster.io.presence import exists, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, write_private
 from cluster.process.party import opened
-from cluster.protocol.records.loop_outs import LoopOutRecord
+from cluster.protocol.records.client.loop_outs import LoopOutRecord
 
 __all__ = ["UnsentNote", "delete_unsent_notes", "has_claims_out", "may_be_revealed", "must_follow_claims"]
 

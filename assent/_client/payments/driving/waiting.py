@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
 from assent._client.keeping import may_drive
 from assent._client.pauses import pause_after
-from assent._client.payment_state.links import linked_hashes
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
+from assent._client.payment_state.database.links import linked_hashes
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting.frozen_coins import find_frozen_coins
 from assent._client.payments.driving.attending import collect_signatures
@@ -31,8 +31,8 @@ from assent._client.syncing.state import SyncedWallet, backend_unreachable
 from assent.events import Event
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
-from cluster.protocol.records.payments import PaymentKind, Role
-from policy.judging.channel_tags import FROZEN
+from cluster.protocol.records.client.payments import PaymentKind, Role
+from policy.judging.lightning.channel_tags import FROZEN
 
 __all__ = [
     "LOOK_EVERY_S",

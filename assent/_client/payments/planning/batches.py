@@ -13,12 +13,12 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from assent._client.payment_state.database.queue import BatchGroup
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Payment
-from assent._client.payment_state.queue import BatchGroup
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.authority import Authority
+from cluster.protocol.records.client.payments import PaymentRecord, QueuedRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import PaymentRecord, QueuedRecord
 from taproot.framing import MAX_OUTPUTS
 
 __all__ = [

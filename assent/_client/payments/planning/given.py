@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 
 from msgspec import structs
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment, life_ms
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment, life_ms
 from assent._client.payments.drafting.drafting import AttemptTerms, record_of
 from assent._client.payments.events import AttemptSuperseded, PaymentOutranked, PaymentResumed
 from assent._client.payments.fees import choose_rate
@@ -27,7 +27,7 @@ from assent._client.payments.repeats.repeats import was_broadcast
 from assent._client.payments.wording import summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.protocol.records.payments import AttemptRecord, PaymentKind, Role
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentKind, Role
 from policy.profile.wording import rate
 
 __all__ = ["GivenPlanner"]

@@ -10,7 +10,7 @@ from assent._client.payments.events import ApproversExpected
 from assent._client.signing.awaited_words import budget_text
 from assent.events import Event, Level, Progress
 from assent.node import Node
-from cluster.admin.draft_needs import DraftWeighed, Needs, WeighDraft
+from cluster.admin.control.draft_needs import DraftWeighed, Needs, WeighDraft
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.requests.still_needed import BudgetsUsed

@@ -8,8 +8,8 @@ from dataclasses import replace
 from assent._client.datadir.held_programs import check_not_held
 from assent._client.payment_state import refusals
 from assent._client.payment_state.loop_outs import loop_with_hash
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import OPEN, InvoiceStage, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import OPEN, InvoiceStage, Status
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.errors import (
     already_paid,
@@ -28,7 +28,7 @@ from assent._client.payments.results.results import Outcome, payment_info
 from assent._client.payments.wording import IN_DOUBT, describe
 from cluster.errors import ChainError, ClusterError, Refused, UsageError
 from cluster.io.walletdb.states import SwapState
-from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.client.payments import Origin, PaymentKind
 from taproot import Invoice
 
 __all__ = ["check_not_in_doubt", "check_unpaid", "checked_repeat", "other_way"]

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from msgspec import structs
 
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
@@ -26,8 +26,7 @@ from assent._client.syncing.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import StateError
 from cluster.protocol.members.predecessors import earlier_keys
-from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import (
+from cluster.protocol.records.client.payments import (
     AttemptRecord,
     IntentRecord,
     PaymentKind,
@@ -37,6 +36,7 @@ from cluster.protocol.records.payments import (
     StopReason,
     StopRecord,
 )
+from cluster.protocol.records.log import Body
 from taproot import Network, OutPoint
 
 __all__ = [

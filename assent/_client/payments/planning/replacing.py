@@ -7,9 +7,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import SWEEPING, Attempt, Payment, is_move, life_ms
 from assent._client.payment_state.overdue import is_overdue, overdue_when
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import SWEEPING, Attempt, Payment, is_move, life_ms
 from assent._client.payments.authority import conforms
 from assent._client.payments.drafting.drafting import AttemptTerms, read_payment, record_of, selector_for
 from assent._client.payments.drafting.intending import intent_coin, outdates, verified_intent
@@ -25,7 +25,7 @@ from assent._client.payments.wording import explain_stop
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, UsageError
-from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.records.client.payments import PaymentKind, Role, StopReason, StopRecord
 from cluster.protocol.requests.intents import SignedIntent
 from taproot import Coin, OutPoint
 from taproot import Payment as Output

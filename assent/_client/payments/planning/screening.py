@@ -17,7 +17,7 @@ from assent._client.payments.planning.plan import Plan
 from assent._client.session import ClientSession
 from assent._client.signing.forbidden import check_not_forbidden
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payments import AttemptRecord, Origin, PaymentKind
+from cluster.protocol.records.client.payments import AttemptRecord, Origin, PaymentKind
 from cluster.protocol.requests.subject import Subject
 from taproot import Payment, SpendOutput
 from taproot.choose import spend

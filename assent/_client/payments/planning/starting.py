@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from msgspec import structs
 
 from assent._client.datadir.held_programs import hold_of
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import LONG_LIFE_MS, OPEN, SWEEPING, Attempt, Payment, life_ms
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import LONG_LIFE_MS, OPEN, SWEEPING, Attempt, Payment, life_ms
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import conforms
 from assent._client.payments.drafting.coins import classify, unfrozen_sats
@@ -50,7 +50,7 @@ from assent._client.syncing.state import SyncedWallet
 from assent.events import Event
 from cluster.admin.dates import local_date
 from cluster.errors import ChainError, UsageError
-from cluster.protocol.records.payments import AttemptRecord, PaymentKind, QueuedRecord, Role
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentKind, QueuedRecord, Role
 from taproot import CHANGE, OutPoint, WalletPath
 from taproot.build import DUST_SATS
 from taproot.choose import Terms

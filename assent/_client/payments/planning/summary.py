@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from assent._client.events import report_payment
 from assent._client.payees.knowing import payees_of_draft
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.rules.model import Payment
 from assent._client.payments.drafting.drafting import coins_spent, read_payment
 from assent._client.payments.events import WithdrawalPlanned
 from assent._client.payments.planning.plan import Plan
 from assent._client.payments.wording import summarise
 from assent._client.syncing.state import SyncedWallet
 from cluster.protocol.payees.shown import Payment as ShownPayment
-from cluster.protocol.records.payments import PaymentKind, Role
+from cluster.protocol.records.client.payments import PaymentKind, Role
 from policy.profile.lock_words import Present
 from taproot import Spend
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from assent._client.datadir.held_programs import hold_of
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import HOLDING
+from assent._client.payment_state.rules.model import HOLDING
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.order import Order
 from assent._client.payments.planning.once import check_not_in_doubt, check_unpaid
@@ -16,9 +16,9 @@ from assent._client.payments.repeats import bills
 from assent._client.payments.results.results import Outcome, PaymentInfo, payment_info
 from cluster.errors import ClusterError
 from cluster.protocol.inputs.destinations import invoice_to_pay
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Network
-from taproot.invoices import is_lightning
+from taproot.lightning.invoices import is_lightning
 from taproot.uri import is_link
 
 __all__ = ["invoice_bill", "reading_bill", "unstored_outcome"]

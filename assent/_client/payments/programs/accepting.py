@@ -11,9 +11,9 @@ from functools import cached_property
 
 from assent._client.addresses.payee_names import ask_own_node, check_claims, claims_of
 from assent._client.payment_state.channel_accounts import in_channels_advice
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment, Status, life_ms
-from assent._client.payment_state.reporting import Reporter
+from assent._client.payment_state.events.reporting import Reporter
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment, Status, life_ms
 from assent._client.payment_state.turns import TURN_S
 from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.authority import Authority
@@ -30,9 +30,9 @@ from assent._client.syncing.state import SyncedWallet
 from assent._client.tokens.daily_sum import left_today_msat, renewal_trouble
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.client.payments import IntentRecord, PaymentRecord, QueuedRecord
+from cluster.protocol.records.client.tokens import Scope, TokenRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import IntentRecord, PaymentRecord, QueuedRecord
-from cluster.protocol.records.tokens import Scope, TokenRecord
 from policy.profile.wording import sats
 from taproot import CHANGE, WalletPath
 from taproot.build import least_sats

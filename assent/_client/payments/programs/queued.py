@@ -10,10 +10,10 @@ from itertools import islice, zip_longest
 from typing import TYPE_CHECKING
 
 from assent._client.payment_state.channel_accounts import has_accounts
-from assent._client.payment_state.intents import promised_coins
+from assent._client.payment_state.database.intents import promised_coins
 from assent._client.payment_state.loading import Extent
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment, Status
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.coins import classify
@@ -25,8 +25,8 @@ from assent._client.payments.programs.request_share import RequestShare
 from assent._client.payments.repeats.other_clients import equal_notices, spends_elsewhere
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ChainError, ClusterError
+from cluster.protocol.records.client.payments import AttemptRecord, Role
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import AttemptRecord, Role
 from taproot import CHANGE, OutPoint, WalletPath
 from taproot.choose import Terms
 

@@ -12,12 +12,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
-from assent._client.payment_state.channel_tables import UNAPPROVED_REQUESTS
+from assent._client.payment_state.database.channel_tables import UNAPPROVED_REQUESTS
+from assent._client.payment_state.database.queue import UNSIGNED_REQUESTS
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.queue import UNSIGNED_REQUESTS
 from cluster.errors import Refused
 from cluster.io.presence import paths_in
-from cluster.protocol.records.payments import AttemptRecord
+from cluster.protocol.records.client.payments import AttemptRecord
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Quota
 
 __all__ = ["RequestShare"]

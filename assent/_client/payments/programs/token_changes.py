@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.authority import Authority
 from assent._client.payments.planning.plan import Plan, commit
 from assent._client.payments.planning.replacing import ReplacementPlanner
@@ -15,8 +15,8 @@ from assent._client.payments.programs.request_share import RequestShare
 from assent._client.payments.results.paging import payment_with_id
 from assent._client.payments.results.results import PaymentInfo
 from cluster.errors import UsageError
-from cluster.protocol.records.payments import Role
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.payments import Role
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["change_payment"]
 

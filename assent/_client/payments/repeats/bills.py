@@ -9,17 +9,17 @@ from enum import Enum, auto
 from itertools import chain, islice, takewhile
 
 from assent._client.payment_state import refusals
+from assent._client.payment_state.database.links import linked_hashes, paying_address, paying_hash
+from assent._client.payment_state.database.sources import paying_source, source_of
 from assent._client.payment_state.duplicates import paid_for
-from assent._client.payment_state.links import linked_hashes, paying_address, paying_hash
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import OPEN, Payment, fingerprint
-from assent._client.payment_state.sources import paying_source, source_of
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import OPEN, Payment, fingerprint
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats.repeats import is_repeated, retry_of
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Invoice
-from taproot.invoices import read_invoice
+from taproot.lightning.invoices import read_invoice
 
 __all__ = [
     "Earlier",

@@ -13,18 +13,18 @@ from typing import TYPE_CHECKING, ClassVar
 
 from msgspec import Struct
 
+from assent._client.payment_state.database.listed_spends import ListedSpend, unsettled
 from assent._client.payment_state.duplicates import equal_elsewhere, pays_all
-from assent._client.payment_state.listed_spends import ListedSpend, unsettled
-from assent._client.payment_state.model import fingerprint
+from assent._client.payment_state.rules.model import fingerprint
 from assent._client.payments.wording import shown_txid
 from assent._client.requests.activity import WalletActivity, fetch_activity, scanned_wallet, verified
 from assent._client.syncing.state import SyncedWallet
 from assent.events import Event, Level
 from chain.source import ChainTx
-from cluster.devices.activity import ListedRequest
+from cluster.devices.queries.activity import ListedRequest
 from cluster.errors import ChainError, ClusterError, Waiting
-from cluster.protocol.records.payment_terms import OnChain
-from cluster.protocol.records.payments import PaymentKind, PaymentRecord
+from cluster.protocol.records.client.payment_terms import OnChain
+from cluster.protocol.records.client.payments import PaymentKind, PaymentRecord
 from taproot import OutPoint
 
 if TYPE_CHECKING:

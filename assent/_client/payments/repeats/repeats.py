@@ -10,14 +10,14 @@ from msgspec import structs
 
 from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import OPEN, Payment
 from assent._client.payment_state.refused_coins import refusal_codes
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import OPEN, Payment
 from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.errors import key_reused
 from assent._client.payments.order import Order
 from cluster.errors import UsageError
-from cluster.protocol.records.payments import PaymentKind, PaymentRecord
+from cluster.protocol.records.client.payments import PaymentKind, PaymentRecord
 from policy.profile.wording import shown
 
 __all__ = [

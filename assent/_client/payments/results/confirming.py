@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from assent._client.keeping import NotKept, keep, keep_all
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.rules.model import Status
 from assent._client.payments.results.results import Outcome, PaymentInfo
 from assent._client.payments.results.unkept import Unkept
 from assent._client.payments.wording import NOT_KEPT
@@ -17,8 +17,8 @@ from cluster.errors import ClusterError, UsageError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party
-from cluster.protocol.records.payment_terms import PaymentCondition
-from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.client.payment_terms import PaymentCondition
+from cluster.protocol.records.client.payments import Origin, PaymentKind
 
 __all__ = ["await_payment", "confirm_error", "confirmed_payments", "unconfirmed"]
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from assent._client.payment_state.model import OPEN, Status
+from assent._client.payment_state.rules.model import OPEN, Status
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payments import StopReason
+from cluster.protocol.records.client.payments import StopReason
 
 __all__ = ["PaymentCounts", "count_payments"]
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from assent._client.payment_state.model import Status, fingerprint
+from assent._client.payment_state.rules.model import Status, fingerprint
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.errors import in_other_wallet
 from assent._client.payments.results.results import PaymentInfo, payment_info
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.records.tokens import TokenRecord
+from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.records.client.tokens import TokenRecord
 
 __all__ = ["Page", "page_of_payments", "payment_with_id", "wallet_with_id", "wallet_with_key"]
 

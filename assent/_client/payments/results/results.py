@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.by_channel import UNDECIDED, ByChannel
+from assent._client.payment_state.database.payee_texts import texts_of
+from assent._client.payment_state.database.sources import source_name
 from assent._client.payment_state.duplicates import equal_elsewhere, reported_stop
-from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
-from assent._client.payment_state.payee_texts import texts_of
 from assent._client.payment_state.refusals import is_perhaps_paid
-from assent._client.payment_state.sources import source_name
+from assent._client.payment_state.rules.by_channel import UNDECIDED, ByChannel
+from assent._client.payment_state.rules.invoices import channel_stage, preimage_of
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import HOLDING, Attempt, InvoiceStage, Payment, Status
 from assent._client.payments.repeats.repeats import retry_of
 from assent._client.payments.wording import (
     IN_DOUBT,
@@ -30,9 +30,9 @@ from assent._client.payments.wording import (
 )
 from assent._client.signing.verdicts import awaited_condition, awaited_text
 from assent._client.syncing.state import SyncedWallet
-from cluster.protocol.records.payment_terms import OnChain, Outcome, PaymentCondition
-from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
-from cluster.protocol.requests.payment_results import (
+from cluster.protocol.records.client.payment_terms import OnChain, Outcome, PaymentCondition
+from cluster.protocol.records.client.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.requests.service.payment_results import (
     AttemptInfo,
     ChannelPayment,
     InvoiceProgress,

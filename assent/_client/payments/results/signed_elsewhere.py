@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from msgspec import structs
 
-from assent._client.payment_state.graph import Tx, TxGraph
+from assent._client.payment_state.database.listed_spends import ListedSpend
 from assent._client.payment_state.importing import imported_id, listed_records
-from assent._client.payment_state.listed_spends import ListedSpend
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.rules.graph import Tx, TxGraph
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import Attempt, Payment
 from assent._client.payments.repeats.other_clients import spends_elsewhere
 from assent._client.payments.repeats.repeats import find_named
 from assent._client.payments.results.results import PaymentInfo, payment_info

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.duplicates import paid_for, reported_stop
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.refused_coins import refusal_codes
+from assent._client.payment_state.rules.by_channel import UNDECIDED
+from assent._client.payment_state.rules.machine import PaymentState
+from assent._client.payment_state.rules.model import HOLDING, Payment, Status
 from assent._client.payments.errors import (
     already_paid,
     channel_failure,
@@ -25,7 +25,7 @@ from assent._client.payments.wording import (
     explain_stop,
 )
 from cluster.errors import ChainError, ClusterError, Waiting
-from cluster.protocol.records.payments import Role, StopReason
+from cluster.protocol.records.client.payments import Role, StopReason
 
 __all__ = ["check_not_failed", "consequence", "is_over", "is_sent", "still_open"]
 

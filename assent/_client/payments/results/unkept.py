@@ -8,18 +8,18 @@ from itertools import takewhile
 
 from assent._client.keeping import may_drive
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.rules.model import Attempt
 from cluster.io.state_store.mark import Mark, decode_mark
 from cluster.io.state_store.mark_file import MARK_NAME
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.party import Party
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.client.payments import AttemptRecord, PaymentRecord, StopRecord
+from cluster.protocol.records.client.tokens import TokenRevokedRecord
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payments import AttemptRecord, PaymentRecord, StopRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.records.tokens import TokenRevokedRecord
 
 __all__ = ["Resendable", "Unkept"]
 

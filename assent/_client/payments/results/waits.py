@@ -17,8 +17,8 @@ from assent._client.signing.events import (
 from assent._client.signing.verdict_words import decided, wait_left
 from assent.events import Event
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.payment_terms import Status
-from cluster.protocol.requests.payment_results import PaymentInfo
+from cluster.protocol.records.client.payment_terms import Status
+from cluster.protocol.requests.service.payment_results import PaymentInfo
 from policy.judging.tags import needs_owner
 
 __all__ = ["waits_of"]

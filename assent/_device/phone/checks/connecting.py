@@ -20,7 +20,7 @@ from chain.tls import client_context
 from cluster.errors import one_line
 from cluster.features.phone.gateway.probe import PROBE_BYTES, PROBE_PATH
 from cluster.io.state_store.config import is_loopback
-from cluster.process.gateway_config import GatewayConfig, host_of, listening, loopback_address
+from cluster.process.settings.gateway_config import GatewayConfig, host_of, listening, loopback_address
 
 __all__ = [
     "RESTART",

@@ -19,7 +19,7 @@ from assent._device.phone.checks.connecting import (
 )
 from chain.connector import Connector
 from cluster.features.phone.gateway.app_key import certificate_pin
-from cluster.process.gateway_config import APP, AppGateway, listening
+from cluster.process.settings.gateway_config import APP, AppGateway, listening
 
 __all__ = ["PinnedGateway"]
 

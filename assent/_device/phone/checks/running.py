@@ -21,7 +21,7 @@ from cluster.features.phone.gateway.address import GatewayAddress
 from cluster.features.phone.gateway.app_key import AppKey, stored_pin
 from cluster.io.storage.datadir import DataDir
 from cluster.main.app_listener import app_listener
-from cluster.process.gateway_config import TEST_NETWORKS, AppGateway, GatewayConfig, host_of
+from cluster.process.settings.gateway_config import TEST_NETWORKS, AppGateway, GatewayConfig, host_of
 
 __all__ = ["Check", "run_checks"]
 

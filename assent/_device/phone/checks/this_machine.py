@@ -9,7 +9,7 @@ import socket
 import subprocess
 from contextlib import suppress
 
-from cluster.process.gateway_config import GatewayConfig, listening
+from cluster.process.settings.gateway_config import GatewayConfig, listening
 
 __all__ = ["free_port", "tailscale_name"]
 

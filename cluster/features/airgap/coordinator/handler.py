@@ -10,8 +10,8 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.job import Job, State
-from cluster.coordinator.jobs import JobTrace
+from cluster.coordinator.signing.job import Job, State
+from cluster.coordinator.signing.jobs import JobTrace
 from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.packing import BundleJob, Packer
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
@@ -23,7 +23,8 @@ from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Header, Kind, SignedMessage
-from cluster.protocol.messages.offline import (
+from cluster.protocol.messages.oracles import CoinsAnswer
+from cluster.protocol.messages.spending.offline import (
     MAX_LISTED,
     BundleAnswer,
     BundleAsk,
@@ -32,7 +33,6 @@ from cluster.protocol.messages.offline import (
     Reserve,
     Reserved,
 )
-from cluster.protocol.messages.oracles import CoinsAnswer
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.request_store import max_sessions
 from cluster.protocol.roster.roster import Roster

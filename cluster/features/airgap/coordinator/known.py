@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from cluster.protocol.board.notes import note_in
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote
 from cluster.protocol.messages.codec import decode
-from cluster.protocol.messages.device_notes import Device, DeviceNote
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import NoteKept

@@ -9,11 +9,11 @@ from itertools import combinations, islice
 
 from msgspec.structs import replace
 
-from cluster.coordinator.job import Job
-from cluster.coordinator.keygen import KeygenHandler
-from cluster.coordinator.keygens import Stage
-from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.running_freezes import FreezeKeeper
+from cluster.coordinator.signing.job import Job
+from cluster.coordinator.signing.people import PeopleHandler
+from cluster.coordinator.wallets.keygen import KeygenHandler
+from cluster.coordinator.wallets.keygens import Stage
 from cluster.features.airgap.coordinator.known import OfflineSigners
 from cluster.features.airgap.coordinator.round_trip import RoundTrip
 from cluster.features.airgap.coordinator.statements import StatementPoll
@@ -26,10 +26,11 @@ from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer
+from cluster.protocol.messages.changes.freezes import MAX_PASSED
 from cluster.protocol.messages.codec import BadMessage, Message, encode
-from cluster.protocol.messages.freezes import MAX_PASSED
 from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
-from cluster.protocol.messages.offline import (
+from cluster.protocol.messages.release import RELEASE
+from cluster.protocol.messages.spending.offline import (
     MAX_BUNDLED,
     MAX_LISTED,
     ROUND_TRIP_MS,
@@ -41,7 +42,6 @@ from cluster.protocol.messages.offline import (
     Quorum,
     Reserved,
 )
-from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.requests.approvals import conditions_of
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import QUORUM_POLICY

@@ -10,13 +10,13 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from cluster.coordinator.job import Answered, Job, Session
-from cluster.coordinator.sessions import SESSION_LIFE_MS
+from cluster.coordinator.signing.job import Answered, Job, Session
+from cluster.coordinator.signing.sessions import SESSION_LIFE_MS
 from cluster.features.airgap.protocol.bundles import read_nonces, seat_of
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import BadMessage, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Order, OrderEntry, PartialSignatures, SignedMessage
-from cluster.protocol.messages.offline import MAX_QUORUMS, HeldOffline, SignedOffline
+from cluster.protocol.messages.spending.offline import MAX_QUORUMS, HeldOffline, SignedOffline
 from cluster.protocol.requests.approvals import Approval, conditions_of, read_approval
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.scheme import Blame, Signer

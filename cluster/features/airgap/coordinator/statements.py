@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import chain, islice
 
-from cluster.coordinator.job import Job
-from cluster.coordinator.jobs import Jobs
+from cluster.coordinator.signing.job import Job
+from cluster.coordinator.signing.jobs import Jobs
 from cluster.features.airgap.protocol.bundled_members import within_limit
 from cluster.features.oracles.coordinator import OracleRouter
 from cluster.protocol.machine.turn import Turn

@@ -16,11 +16,11 @@ from cluster.features.airgap.device.signing import check_shares, sign
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import NO_ID, KeygenFault, Kind, RecoveryAck, SignedMessage
-from cluster.protocol.messages.offline import Drilled
+from cluster.protocol.messages.spending.offline import Drilled
 from cluster.protocol.messages.states import Stage
-from cluster.protocol.records.drills import DrillPassed, DrillSigned
 from cluster.protocol.records.journal import WalletComplete
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.signer.drills import DrillPassed, DrillSigned
 from cluster.protocol.requests.drills import alone, round_id
 from cluster.protocol.requests.passed_freezes import verified_freezes
 from cluster.protocol.wallets.scheme import Signer

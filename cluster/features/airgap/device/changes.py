@@ -11,16 +11,16 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from cluster.admin.end_words import at_air_gapped, end_date, end_lines
-from cluster.admin.endings import ended_by_policy
-from cluster.admin.peer_change_words import cancel_lines
-from cluster.admin.policies import changes_shown
-from cluster.admin.policy_ends import policy_end
+from cluster.admin.policy.endings import ended_by_policy
+from cluster.admin.policy.peer_change_words import cancel_lines
+from cluster.admin.policy.policies import changes_shown
+from cluster.admin.policy.policy_ends import policy_end
 from cluster.errors import ConfigError, one_line
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import OfflineRun, SignerRun, VerifiedBundle
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import NO_ID, SignedMessage
-from cluster.protocol.messages.offline import ROUND_TRIP_MS, Bundle
+from cluster.protocol.messages.spending.offline import ROUND_TRIP_MS, Bundle
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.signer.node.policies.own_changes import Pending

@@ -15,7 +15,7 @@ from cluster.errors import (
     Waiting,
     one_line,
 )
-from cluster.protocol.messages.offline import BundleReply, Outcome
+from cluster.protocol.messages.spending.offline import BundleReply, Outcome
 from cluster.protocol.roster.roster import Roster
 
 _ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {

@@ -19,7 +19,7 @@ from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import Answer
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.messages.offline import LATEST_MS, Bundle
+from cluster.protocol.messages.spending.offline import LATEST_MS, Bundle
 from cluster.protocol.records.members import ProposalSeen
 from cluster.protocol.requests.approvals import check_cluster
 from cluster.signer.node.owner_commands import MembersAnswered, NothingToAnswer

@@ -25,11 +25,11 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.exchange import Offer
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.device_notes import Device
 from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, stored_message
-from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
-from cluster.protocol.messages.offline import (
+from cluster.protocol.messages.spending.offline import (
     Bundle,
     BundleAnswer,
     Drilled,

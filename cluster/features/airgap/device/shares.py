@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.admin.resharing_advice import for_hold
-from cluster.admin.resharing_replies import ResharingShown
-from cluster.admin.resharing_views import OwnPart, resharings_shown
+from cluster.admin.control.resharing_replies import ResharingShown
+from cluster.admin.members.resharing_advice import for_hold
+from cluster.admin.members.resharing_views import OwnPart, resharings_shown
 from cluster.features.airgap.device.owner import Owner
 from cluster.features.airgap.device.round_trip import SignerRun
 from cluster.protocol.members.attempt import Attempt

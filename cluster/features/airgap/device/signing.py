@@ -13,10 +13,10 @@ from cluster.features.airgap.device.round_trip import OfflineRun
 from cluster.features.airgap.device.verified_quorum import VerifiedQuorum, verify_quorums
 from cluster.features.airgap.protocol.bundles import seat_of, share_epoch
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
-from cluster.protocol.messages.offline import HeldOffline, SignedOffline
+from cluster.protocol.messages.spending.activity import ActivityEntry
+from cluster.protocol.messages.spending.offline import HeldOffline, SignedOffline
 from cluster.protocol.messages.statements import statement_of
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.rejections import RejectionEnded

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from cluster.features.airgap.protocol.bundles import max_quorums, read_nonces, seat_of
 from cluster.protocol.messages.codec import BadMessage, encode, header_of
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.offline import Bundle, Quorum, Reserved
+from cluster.protocol.messages.spending.offline import Bundle, Quorum, Reserved
 from cluster.protocol.requests.approvals import Approval, read_approval
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster

@@ -12,9 +12,9 @@ from cluster.protocol.board.backlog import Backlog
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept, statement_id
 from cluster.protocol.board.table import Sort
-from cluster.protocol.messages.board import MAX_ROUND, SignedStatement, StatementKind
+from cluster.protocol.messages.changes.board import MAX_ROUND, SignedStatement, StatementKind
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.offline import MAX_CARRIED, MAX_OMITTED, PREFIX_BYTES, BundledBoard
+from cluster.protocol.messages.spending.offline import MAX_CARRIED, MAX_OMITTED, PREFIX_BYTES, BundledBoard
 
 PAYMENT_ROOM = 64 * 1024
 """The space for statements beside a payment, so that no flood can make a rescue too large to carry."""

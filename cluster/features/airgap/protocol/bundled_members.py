@@ -9,12 +9,9 @@ from msgspec.structs import replace
 from cluster.protocol.members.exchange import Item, Offer, Store, accept, catalogue
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
+from cluster.protocol.messages.changes.members import Link, Statement
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import (
-    Link,
-    Statement,
-)
-from cluster.protocol.messages.offline import MAX_ITEMS, Bundle
+from cluster.protocol.messages.spending.offline import MAX_ITEMS, Bundle
 
 ALL_LINKS_BYTES = 16 * 1024
 """Up to this size a bundle has every link, so that a signer that was restored from an old backup catches up too."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Header, Heartbeat, Kind, Nonces, SignedMessage
-from cluster.protocol.messages.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
+from cluster.protocol.messages.spending.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
 from cluster.protocol.messages.statements import read_statement
 from cluster.protocol.requests.approvals import check_cluster, check_peer
 from cluster.protocol.requests.subject import Subject

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from cluster.protocol.board.votes import Votes, is_owners_refusal
-from cluster.protocol.messages.activity import Activity
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Propose, SignedMessage, Verdict
-from cluster.protocol.messages.offline import Bundle, Reserved
+from cluster.protocol.messages.spending.activity import Activity
+from cluster.protocol.messages.spending.offline import Bundle, Reserved
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.precedents import labelled
 from cluster.protocol.requests.proof_requests import carries_proof

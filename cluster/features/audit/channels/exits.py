@@ -16,7 +16,7 @@ from cluster.features.audit.channels.log import Place
 from cluster.features.audit.record_logs import RecordLog
 from cluster.features.audit.report import Finding
 from cluster.features.channels.host.records import Note, Stored
-from cluster.protocol.records.channels import ChannelHostRecord, ChannelTxRecord
+from cluster.protocol.records.channel.channels import ChannelHostRecord, ChannelTxRecord
 from cluster.protocol.records.log import Body
 from lightning.bolt3 import commitment
 from lightning.bolt3.tx import Tx

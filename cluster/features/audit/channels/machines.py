@@ -14,18 +14,18 @@ from cluster.features.audit.channels.log import ChannelLog, Hashes, Place
 from cluster.features.audit.channels.promises import Promised
 from cluster.features.audit.record_logs import RecordLog
 from cluster.features.channels.host.records import Proposed, Reached, StatePiece, StateRecords, Stored
-from cluster.protocol.records.channel_events import EventRecords
-from cluster.protocol.records.channel_pieces import Form, piece_in
-from cluster.protocol.records.channels import (
+from cluster.protocol.records.channel.channel_events import EventRecords
+from cluster.protocol.records.channel.channel_pieces import Form, piece_in
+from cluster.protocol.records.channel.channels import (
     ChannelHostRecord,
     ChannelOpenedRecord,
     ChannelRecord,
     ChannelsBack,
     ChannelsUnproven,
 )
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.heads import QuarantineRecord
 from lightning.log import validator
 from lightning.log.certificates import certifiers, entry_hash, state_hash
 from lightning.log.events import Acknowledged, Certified, LockOpened

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from cluster.features.audit.budget_model import Spend
+from cluster.features.audit.budgets.budget_model import Spend
 from cluster.features.audit.channels.log import ChannelLog
 from cluster.features.audit.record_logs import Entry, RecordLog
 from cluster.features.audit.report import Finding, Result
@@ -12,13 +12,13 @@ from cluster.features.audit.run import Run
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import JudgedRecord, PolicyRecord, RequestRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import Subject
 from lightning.log.state import Payment
 from lightning.values import encode
-from policy.judging.loops import lent_terms
+from policy.judging.lightning.loops import lent_terms
 
 
 class Payments:

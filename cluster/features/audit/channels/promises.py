@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.protocol.records.channel_payloads import PreimageOpened, Stored
+from cluster.protocol.records.channel.channel_payloads import PreimageOpened, Stored
 from lightning.group import Group
 from lightning.log.events import Acknowledged, Certified, CloseSigned, LockOpened
 from lightning.log.mutual import is_quiet

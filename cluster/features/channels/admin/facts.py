@@ -6,14 +6,14 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import LoopDebts, MemberChannel, MemberOfChannels
-from cluster.admin.channel_requests import ApproveExit
-from cluster.admin.status_replies import Alarm
+from cluster.admin.control.channel_replies import LoopDebts, MemberChannel, MemberOfChannels
+from cluster.admin.control.channel_requests import ApproveExit
+from cluster.admin.control.status_replies import Alarm
 from cluster.errors import StateError, UsageError
 from cluster.features.channels.admin.health import member_health
-from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.members.orders import NOT_READY
+from cluster.features.channels.signer.chain.outlook import AT_RISK
 from cluster.features.channels.signer.member import Member
-from cluster.features.channels.signer.outlook import AT_RISK
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.machine.step import Now, Step
 from cluster.signer.judge.judgement import Judge

@@ -7,7 +7,13 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.admin.control.channel_replies import (
+    ChannelBook,
+    ChannelDeadline,
+    ChannelHealth,
+    LateDuty,
+    MemberHeard,
+)
 from lightning.forward_duties import FORWARD_GRACE_BLOCKS, undecided
 from lightning.group import Group
 from lightning.htlc_deadlines import EARLIER_BLOCKS, GRACE_BLOCKS, htlcs_in_flight, incoming_parts, overdue
@@ -17,7 +23,7 @@ from lightning.log.queries import is_at_rest
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Stage, State
-from policy.judging.exit_coins import exit_cost_sats, htlcs_cost_sats, missing_coin_sats
+from policy.judging.lightning.exit_coins import exit_cost_sats, htlcs_cost_sats, missing_coin_sats
 
 __all__ = [
     "books_of",

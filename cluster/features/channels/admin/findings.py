@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelDeadline, ChannelFinding, ChannelHealth
-from cluster.features.channels.protocol.addresses import NEEDS_HOST
+from cluster.admin.control.channel_replies import ChannelDeadline, ChannelFinding, ChannelHealth
+from cluster.features.channels.protocol.members.addresses import NEEDS_HOST
 from lightning.log.closing_duty import RENEW
 from policy.profile.wording import sats
 

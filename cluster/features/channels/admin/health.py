@@ -7,7 +7,7 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import (
+from cluster.admin.control.channel_replies import (
     ChannelDeadline,
     ChannelFinding,
     ChannelHealth,
@@ -38,13 +38,13 @@ from cluster.features.channels.admin.findings import (
     upgrade_waits,
     with_findings,
 )
-from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.members.orders import NOT_READY
 from cluster.features.channels.signer.addresses import Link, LinkState
-from cluster.features.channels.signer.disk import Disk
+from cluster.features.channels.signer.chain.outlook import Outlook
 from cluster.features.channels.signer.handler import ChannelHandler
 from cluster.features.channels.signer.member import Member
-from cluster.features.channels.signer.outlook import Outlook
 from cluster.features.channels.signer.part import channels_of
+from cluster.features.channels.signer.storing.disk import Disk
 from cluster.protocol.machine.step import Now
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
@@ -54,7 +54,7 @@ from lightning.htlc_deadlines import without_payments
 from lightning.log.capacity import is_small
 from lightning.log.state import RULES, Channel, State
 from lightning.views import ClaimKind
-from policy.judging.exit_coins import exit_rate
+from policy.judging.lightning.exit_coins import exit_rate
 
 __all__ = ["member_health"]
 

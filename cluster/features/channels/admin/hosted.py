@@ -6,14 +6,14 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
+from cluster.admin.control.channel_replies import ChannelFinding, ChannelHealth
 from cluster.coordinator.coordinator import Coordinator
 from cluster.features.channels.admin.findings import CRITICAL
 from cluster.features.channels.admin.sales import with_sales
 from cluster.features.channels.admin.stuck import with_abilities
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host.forward_screening import forward_list
-from cluster.features.channels.protocol.exits import HELD_ADVICE, HELD_REASON
+from cluster.features.channels.host.forwarding.forward_screening import forward_list
+from cluster.features.channels.protocol.members.exits import HELD_ADVICE, HELD_REASON
 
 __all__ = ["hosted_health"]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.admin.channel_replies import HostApproved
-from cluster.admin.channel_requests import ApproveHost
+from cluster.admin.control.channel_replies import HostApproved
+from cluster.admin.control.channel_requests import ApproveHost
 from cluster.errors import StateError, UsageError, one_line
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.machine.step import Now, Step

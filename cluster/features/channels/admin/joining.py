@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from cluster.admin.channel_requests import ApproveChannels, GetMemberNeeds, MemberNeeds
-from cluster.admin.verbs import Result
+from cluster.admin.control.channel_requests import ApproveChannels, GetMemberNeeds, MemberNeeds
+from cluster.admin.control.verbs import Result
 from cluster.errors import Refused, StateError, UsageError
 from cluster.features.channels.protocol.mainnet import dealer_fault
 from cluster.features.channels.protocol.terms import checked_terms
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.protocol.wallets.channel_shape import PHONE_ROLE, host_in
 from cluster.protocol.wallets.channel_wallet import channel_quorum, channel_spec
 from cluster.protocol.wallets.charter import Charter

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
+from cluster.admin.control.channel_replies import ChannelFinding, ChannelHealth
 from cluster.errors import one_line
 from cluster.features.channels.admin.findings import SEVERITIES, WARNING
-from cluster.features.channels.protocol.receivable import Receivable, Sale, Shortfall, shortfall
+from cluster.features.channels.protocol.clients.receivable import Receivable, Sale, Shortfall, shortfall
 from policy.profile.wording import sats
 
 __all__ = ["with_sales"]

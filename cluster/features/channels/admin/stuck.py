@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from cluster.admin.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
+from cluster.admin.control.channel_replies import ChannelFigures, ChannelFinding, ChannelHealth
 from cluster.errors import one_line
 from cluster.features.channels.admin.figures import spare_with_room
 from cluster.features.channels.admin.findings import (
@@ -17,12 +17,12 @@ from cluster.features.channels.admin.findings import (
     low_disks,
     upgrade_waits,
 )
-from cluster.features.channels.protocol.abilities import abilities_of, total_receivable_msat
-from cluster.features.channels.protocol.ability import COINS_BOUND, Ability, Limit
+from cluster.features.channels.protocol.clients.abilities import abilities_of, total_receivable_msat
+from cluster.features.channels.protocol.clients.ability import COINS_BOUND, Ability, Limit
+from cluster.features.channels.protocol.clients.lost_books import BOOK_LOST, lost_book
+from cluster.features.channels.protocol.clients.requests import AGAINST_FORCE, Status
 from cluster.features.channels.protocol.false_locks import FALSE_LOCK, false_lock
-from cluster.features.channels.protocol.lost_books import BOOK_LOST, lost_book
-from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
-from cluster.protocol.requests.channel_results import ChannelCondition
+from cluster.protocol.requests.service.channel_results import ChannelCondition
 from lightning.log.state import RULES
 from policy.profile.wording import sats
 

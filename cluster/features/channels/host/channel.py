@@ -7,25 +7,19 @@ from __future__ import annotations
 
 from functools import partial
 
-from cluster.features.channels.host import (
-    close_status,
-    closing,
-    exits,
-    opening,
-    rival_closes,
-    sending,
-    updates,
-)
+from cluster.features.channels.host.closing import close_status, closing, exits, rival_closes
 from cluster.features.channels.host.hosted import Hosted
-from cluster.features.channels.host.htlc_facts import htlc_facts
 from cluster.features.channels.host.jobs import Action, Job, Worker
-from cluster.features.channels.host.negotiation import interrupted
-from cluster.features.channels.host.offers import tell_book_lost
+from cluster.features.channels.host.opening import opening
+from cluster.features.channels.host.opening.negotiation import interrupted
+from cluster.features.channels.host.opening.offers import tell_book_lost
 from cluster.features.channels.host.peers import Talk
-from cluster.features.channels.host.rollback import RollbackWatch
+from cluster.features.channels.host.recovery.rollback import RollbackWatch
 from cluster.features.channels.host.troubles import Trouble, Violation, shown
-from cluster.features.channels.protocol.orders import AskAbandon, Judged
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.host.updating import sending, updates
+from cluster.features.channels.host.updating.htlc_facts import htlc_facts
+from cluster.features.channels.protocol.members.orders import AskAbandon, Judged
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.log.state import Channel, Stage
 from lightning.log.steps import Drop, Fact, FactKind, Seen
 from lightning.values import Refusal

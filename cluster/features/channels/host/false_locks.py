@@ -10,10 +10,10 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.log.suspended_clients import SuspendedClients
 from cluster.features.channels.host.shelves import Shelves
-from cluster.features.channels.host.suspended_clients import SuspendedClients
+from cluster.features.channels.protocol.clients.payments import AddInvoices, SignInvoices
 from cluster.features.channels.protocol.false_locks import FALSE_LOCK, MAX_NAMED, false_lock
-from cluster.features.channels.protocol.payments import AddInvoices, SignInvoices
 from cluster.protocol.machine.step import Notice
 from lightning.group import Group
 from lightning.values import Bytes32, Refusal, Value

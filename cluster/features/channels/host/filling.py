@@ -9,15 +9,15 @@ from hashlib import sha256
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host import signing
-from cluster.features.channels.host.fee_following import FeeFollower
-from cluster.features.channels.host.forwarder import Forwarder
+from cluster.features.channels.host.forwarding.forwarder import Forwarder
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.htlc_facts import htlc_facts
-from cluster.features.channels.host.htlcs import Outgoing, PayerSide
-from cluster.features.channels.host.next_entry import NextEntry
-from cluster.features.channels.host.receiving import Failure, Receiver
+from cluster.features.channels.host.log.next_entry import NextEntry
+from cluster.features.channels.host.receiving.receiving import Failure, Receiver
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.host.updating import signing
+from cluster.features.channels.host.updating.fee_following import FeeFollower
+from cluster.features.channels.host.updating.htlc_facts import htlc_facts
+from cluster.features.channels.host.updating.htlcs import Outgoing, PayerSide
 from lightning.log import fee_rates, queries
 from lightning.log.state import Add, Channel, Fail, SetFee, State
 from lightning.log.steps import Sign, Take

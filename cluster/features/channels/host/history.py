@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.host.bookings import BOOKED, invoice_key, payment_key
-from cluster.features.channels.host.earnings import FORWARDED
+from cluster.features.channels.host.forwarding.earnings import FORWARDED
 from cluster.features.channels.host.host import Host
-from cluster.features.channels.host.invoices import INVOICES, Issued
 from cluster.features.channels.host.paying import ledger
-from cluster.features.channels.host.receipts import RECEIPTS
+from cluster.features.channels.host.receiving.invoices import INVOICES, Issued
+from cluster.features.channels.host.receiving.receipts import RECEIPTS
 from cluster.features.channels.host.records import Reached, StatePiece, Stored
+from cluster.features.channels.host.status.bookings import BOOKED, invoice_key, payment_key
 from cluster.features.channels.host.wallet import HostedWallet
-from cluster.features.channels.protocol.orders import MAX_ORDERS
-from cluster.protocol.records.channel_pieces import piece_in
-from cluster.protocol.records.channels import ChannelHostRecord, ChannelItemRecord, HostPaymentRecord
+from cluster.features.channels.protocol.members.orders import MAX_ORDERS
+from cluster.protocol.records.channel.channel_pieces import piece_in
+from cluster.protocol.records.channel.channels import ChannelHostRecord, ChannelItemRecord, HostPaymentRecord
 from cluster.protocol.records.log import Body
 from lightning.values import decode
 

@@ -7,35 +7,35 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from cluster.features.channels.host import receiver_requests, resting
-from cluster.features.channels.host.client_states import ClientStates
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.invoice_fetcher import InvoiceFetcher
-from cluster.features.channels.host.negotiation import decline
-from cluster.features.channels.host.offers import offer_rule
+from cluster.features.channels.host.opening.negotiation import decline
+from cluster.features.channels.host.opening.offers import offer_rule
 from cluster.features.channels.host.peers import Connection, Peers, partners_in
 from cluster.features.channels.host.ports import Books, PeerAction, PeerEvent, Received
 from cluster.features.channels.host.requests import answer_briefly
+from cluster.features.channels.host.status.client_states import ClientStates
 from cluster.features.channels.host.troubles import Trouble, Violation, unexpected
 from cluster.features.channels.host.wallet import HostedWallet
-from cluster.features.channels.protocol.group import group_of, successor_of
-from cluster.features.channels.protocol.kept import keep_shares
-from cluster.features.channels.protocol.movements import AskMovements
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.movements import AskMovements
+from cluster.features.channels.protocol.clients.payments import (
     AskInvoices,
     AskReceipts,
     FetchInvoice,
     PaymentRequest,
     SignInvoices,
 )
+from cluster.features.channels.protocol.clients.requests import BookPiece, Query, Request
+from cluster.features.channels.protocol.group import group_of, successor_of
+from cluster.features.channels.protocol.kept import keep_shares
 from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import BookPiece, Query, Request
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import NO_ID, Kind
-from cluster.protocol.records.channels import ChannelHostRecord, ChannelItemRecord
+from cluster.protocol.records.channel.channels import ChannelHostRecord, ChannelItemRecord
 from cluster.protocol.wallets.channel_wallet import channel_spec
 from cluster.protocol.wallets.frost import FrostKey
 from cluster.protocol.wallets.wallet import Wallet

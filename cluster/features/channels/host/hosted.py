@@ -11,21 +11,21 @@ from msgspec.structs import replace
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.false_locks import FalseLocks
 from cluster.features.channels.host.jobs import Job
-from cluster.features.channels.host.log_leader import LogLeader
-from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.log.log_leader import LogLeader
+from cluster.features.channels.host.log.members import Members
+from cluster.features.channels.host.log.rounds import Rounds
+from cluster.features.channels.host.log.suspended_clients import SuspendedClients
 from cluster.features.channels.host.onions import Onions
 from cluster.features.channels.host.peers import Connection, Peers, SignerNonces, Talk
 from cluster.features.channels.host.preimages import Opener, Preimages
 from cluster.features.channels.host.records import HostRecords, Note, PeerAhead, store
-from cluster.features.channels.host.rounds import Rounds
 from cluster.features.channels.host.shelves import Shelf, Shelves
-from cluster.features.channels.host.suspended_clients import SuspendedClients
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.ability import condition_of
-from cluster.features.channels.protocol.books import ReserveBook
-from cluster.features.channels.protocol.channel_facts import ChannelFacts
-from cluster.features.channels.protocol.orders import Refused
-from cluster.protocol.requests.channel_results import ChannelCondition
+from cluster.features.channels.protocol.clients.ability import condition_of
+from cluster.features.channels.protocol.clients.books import ReserveBook
+from cluster.features.channels.protocol.clients.channel_facts import ChannelFacts
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.protocol.requests.service.channel_results import ChannelCondition
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.tx import Tx

@@ -14,7 +14,7 @@ from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.paying.planning import hoped_for
 from cluster.features.channels.host.peers import partners_in
 from cluster.features.channels.host.troubles import quoted, shown
-from cluster.features.channels.protocol.payments import FETCH_MS, PayTrouble
+from cluster.features.channels.protocol.clients.payments import FETCH_MS, PayTrouble
 from cluster.protocol.messages.codec import Message
 from curve import SecretScalar
 from lightning.invoice_requests import error_text, offer_asked
@@ -24,9 +24,9 @@ from lightning.routing.message_ways import Way, ways_to
 from lightning.values import Refusal
 from lightning.wire.features import relays_messages
 from lightning.wire.messages import OnionMessage
-from taproot.blinded_paths import BlindedPath
-from taproot.offer_invoices import ASKED
-from taproot.tlv import Reader
+from taproot.lightning.blinded_paths import BlindedPath
+from taproot.lightning.offer_invoices import ASKED
+from taproot.lightning.tlv import Reader
 
 MAX_FETCHES = 64
 """The most unanswered requests of one client."""

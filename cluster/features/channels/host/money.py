@@ -7,28 +7,26 @@ from collections.abc import Container
 from msgspec.structs import replace
 
 from cluster.features.channels.host import filling
-from cluster.features.channels.host.bookings import Bookings
-from cluster.features.channels.host.earnings import Earnings
-from cluster.features.channels.host.fee_following import FeeFollower
-from cluster.features.channels.host.forwarder import Forwarder
-from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.forwarding.earnings import Earnings
+from cluster.features.channels.host.forwarding.forwarder import Forwarder
+from cluster.features.channels.host.forwarding.probes import Probes
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.htlcs import PayerSide
-from cluster.features.channels.host.invoices import Invoices
-from cluster.features.channels.host.movements import Movements
+from cluster.features.channels.host.log.next_entry import NextEntry
 from cluster.features.channels.host.news import blank_news, send_news
-from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.paying.returns import Returns
-from cluster.features.channels.host.probes import Probes
-from cluster.features.channels.host.receiving import Receiver
+from cluster.features.channels.host.receiving.hints import Hints
+from cluster.features.channels.host.receiving.invoices import Invoices
+from cluster.features.channels.host.receiving.receiving import Receiver
+from cluster.features.channels.host.receiving.unstored import Unstored
 from cluster.features.channels.host.route_hints import hint_news
+from cluster.features.channels.host.status.bookings import Bookings
+from cluster.features.channels.host.status.movements import Movements
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.host.unstored import Unstored
+from cluster.features.channels.host.updating.fee_following import FeeFollower
+from cluster.features.channels.host.updating.htlcs import PayerSide
 from cluster.features.channels.protocol.accounts import Settlement, held_msat
-from cluster.features.channels.protocol.kept_orders import AskKeptOrder
-from cluster.features.channels.protocol.loop_returns import ShowReturn
-from cluster.features.channels.protocol.movements import AskMovements
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.movements import AskMovements
+from cluster.features.channels.protocol.clients.payments import (
     MAX_BATCH,
     AddInvoices,
     AskForwards,
@@ -47,8 +45,10 @@ from cluster.features.channels.protocol.payments import (
     SignInvoices,
     UseHint,
 )
+from cluster.features.channels.protocol.clients.requests import MAX_SHOWN, RefusedForwards
+from cluster.features.channels.protocol.kept_orders import AskKeptOrder
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn
 from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.protocol.requests import MAX_SHOWN, RefusedForwards
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import RULES, Channel, Stage, State
 from lightning.log.steps import CertifiedEntry, FactKind, Seen

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.protocol.payments import News
+from cluster.features.channels.protocol.clients.payments import News
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind

@@ -6,14 +6,14 @@ from collections.abc import Callable, Sequence
 
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.jobs import FIRST_PAUSE_MS, LONGEST_PAUSE_MS, Job
-from cluster.features.channels.host.log_leader import ANSWER_WAIT_MS
+from cluster.features.channels.host.log.log_leader import ANSWER_WAIT_MS
+from cluster.features.channels.host.log.rounds import Answers, Rounds
 from cluster.features.channels.host.records import HostRecords
-from cluster.features.channels.host.rounds import Answers, Rounds
 from cluster.features.channels.host.shelves import Shelves
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
 from cluster.features.channels.protocol.false_locks import FALSE_LOCK
-from cluster.features.channels.protocol.orders import Opening
-from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.features.channels.protocol.members.orders import Opening
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.protocol.machine.pacing import Backoff
 from frost.keys import ThresholdKey
 from frost.locks import is_proven_opening

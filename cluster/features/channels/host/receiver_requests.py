@@ -10,14 +10,19 @@ from msgspec.structs import replace
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.troubles import shown
 from cluster.features.channels.host.wallet import HostedWallet
-from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, HostAsks
-from cluster.features.channels.protocol.payments import AskInvoices, AskReceipts, PaymentRequest, SignInvoices
-from cluster.features.channels.protocol.receivable import Receivable
-from cluster.features.channels.protocol.requests import Query, Request, Status
+from cluster.features.channels.protocol.clients.host_requests import AskHost, HostAnswer, HostAsks
+from cluster.features.channels.protocol.clients.payments import (
+    AskInvoices,
+    AskReceipts,
+    PaymentRequest,
+    SignInvoices,
+)
+from cluster.features.channels.protocol.clients.receivable import Receivable
+from cluster.features.channels.protocol.clients.requests import Query, Request, Status
 from cluster.protocol.messages.codec import Message
 from lightning.log.state import State
 from lightning.values import Refusal
-from policy.judging.channel_tags import CLIENT
+from policy.judging.lightning.channel_tags import CLIENT
 
 _REFUSED = shown(
     Refusal(CLIENT, "a receiver may ask only for the invoices of its public routes", "use an owner's client")

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import MAX_SHOWN
+from cluster.features.channels.protocol.clients.requests import MAX_SHOWN
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.types import SignedMessage
-from cluster.protocol.records.channel_pieces import Form, Joiner, cut, piece_in
-from cluster.protocol.records.channels import ChannelHostRecord
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.records.channel.channel_pieces import Form, Joiner, cut, piece_in
+from cluster.protocol.records.channel.channels import ChannelHostRecord
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.group import Group
 from lightning.log.certificates import check_certified
 from lightning.log.deltas import Difference, completed, difference, is_whole_due

@@ -7,18 +7,18 @@ from functools import partial
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Action, Job, Worker
-from cluster.features.channels.host.notekeeping import Notekeeper
+from cluster.features.channels.host.peering.notekeeping import Notekeeper
 from cluster.features.channels.host.peers import Talk
-from cluster.features.channels.host.requests import check_address, check_host
-from cluster.features.channels.host.rollback import (
+from cluster.features.channels.host.recovery.rollback import (
     ASK_AGAIN_MS,
     ERROR_AFTER_MS,
     PLEASE_CLOSE,
     stateless_reestablish,
 )
-from cluster.features.channels.host.succession import Succession
+from cluster.features.channels.host.recovery.succession import Succession
+from cluster.features.channels.host.requests import check_address, check_host
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.host_requests import (
+from cluster.features.channels.protocol.clients.host_requests import (
     HostAnswer,
     HostAsks,
     NameHost,
@@ -26,10 +26,10 @@ from cluster.features.channels.protocol.host_requests import (
     RecoverChannels,
     SetAddress,
 )
-from cluster.features.channels.protocol.hosts import MAX_NOTES
-from cluster.features.channels.protocol.orders import MAX_ALIKE
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces, Nonces
+from cluster.features.channels.protocol.clients.requests import UNLESS_RESTORED
+from cluster.features.channels.protocol.members.hosts import MAX_NOTES
+from cluster.features.channels.protocol.members.orders import MAX_ALIKE
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, Nonces
 from cluster.protocol.messages.codec import Message
 from lightning.bolt3 import wire_channel_id
 from lightning.book import BookHeader

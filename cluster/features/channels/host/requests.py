@@ -5,17 +5,17 @@ from __future__ import annotations
 import re
 from functools import partial
 
-from cluster.features.channels.host import book_space, opening, proposals, rival_closes
+from cluster.features.channels.host.closing import rival_closes
 from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.opening import book_space, opening, proposals
 from cluster.features.channels.host.ports import Books
 from cluster.features.channels.host.records import Closing, Note, Opening, store
-from cluster.features.channels.host.rollback import check_current
-from cluster.features.channels.host.status import phase_of
+from cluster.features.channels.host.recovery.rollback import check_current
+from cluster.features.channels.host.status.status import phase_of
 from cluster.features.channels.host.troubles import WITH_FORCE, Trouble, shown
-from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
-from cluster.features.channels.protocol.closes import CLOSE_VSIZE, is_left_to_peer, payable_sats
-from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.protocol.requests import (
+from cluster.features.channels.protocol.clients.books import CheckSpace, ReserveBook
+from cluster.features.channels.protocol.clients.closes import CLOSE_VSIZE, is_left_to_peer, payable_sats
+from cluster.features.channels.protocol.clients.requests import (
     BookPiece,
     CloseChannel,
     FundChannel,
@@ -23,8 +23,9 @@ from cluster.features.channels.protocol.requests import (
     PieceTaken,
     TryChannel,
 )
+from cluster.features.channels.protocol.members.orders import NOT_READY
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.book import check_header
 from lightning.log.opening import check_point
 from lightning.log.state import Stage

@@ -6,17 +6,17 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host.forward_screening import obstacle, unlisted
-from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.forwarding.forward_screening import obstacle, unlisted
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news
+from cluster.features.channels.host.receiving.hints import Hints
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.payments import MAX_PATHS, AskHint, News
+from cluster.features.channels.protocol.clients.payments import MAX_PATHS, AskHint, News
 from lightning.invoices import Hint
 from lightning.log.queries import is_usable, receivable_msat
 from lightning.log.state import Channel
 from lightning.values import Refusal
-from policy.judging.channel_tags import NO_ROUTING
+from policy.judging.lightning.channel_tags import NO_ROUTING
 
 _SEE = "see `assent pages get-inbound-liquidity#forward-payments`"
 

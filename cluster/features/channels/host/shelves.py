@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from cluster.features.channels.host.context import Context
-from cluster.protocol.records.channels import ChannelItemRecord
+from cluster.protocol.records.channel.channels import ChannelItemRecord
 from cluster.protocol.records.past import channel_item_mark
 from cluster.protocol.records.table import read
 from lightning.values import decode, encode

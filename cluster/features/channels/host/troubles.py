@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from enum import StrEnum
 
 from cluster.errors import one_line
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.requests import UNLESS_RESTORED
+from cluster.features.channels.protocol.clients.requests import UNLESS_RESTORED
+from cluster.features.channels.protocol.members.orders import Refused
 from lightning.values import Refusal
 
 WITH_FORCE = f"with --force, {UNLESS_RESTORED}"

@@ -7,54 +7,58 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.features.channels.host import requests, rival_closes
-from cluster.features.channels.host.accepting import accept_channel
-from cluster.features.channels.host.accounts import Accounts
-from cluster.features.channels.host.addresses import AddressRelay
-from cluster.features.channels.host.aliases import AliasKeeper
-from cluster.features.channels.host.announcements import Announcements
+from cluster.features.channels.host import requests
+from cluster.features.channels.host.accepting.accepting import accept_channel
+from cluster.features.channels.host.accepting.inviting import Inviter
+from cluster.features.channels.host.accepting.trial import Trials
 from cluster.features.channels.host.channel import ChannelWorkers
+from cluster.features.channels.host.closing import rival_closes
 from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.false_locks import FalseLocks
-from cluster.features.channels.host.forward_screening import forward_list
-from cluster.features.channels.host.handover import HandoverLeader
+from cluster.features.channels.host.forwarding.forward_screening import forward_list
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.inviting import Inviter
 from cluster.features.channels.host.invoice_fetcher import InvoiceFetcher
 from cluster.features.channels.host.jobs import Worker
-from cluster.features.channels.host.log_leader import LogLeader
-from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.log.log_leader import LogLeader
+from cluster.features.channels.host.log.members import Members
+from cluster.features.channels.host.log.rounds import Rounds
+from cluster.features.channels.host.log.suspended_clients import SuspendedClients
 from cluster.features.channels.host.money import Money
 from cluster.features.channels.host.news import blank_news, send_news
-from cluster.features.channels.host.notekeeping import Notekeeper
 from cluster.features.channels.host.onions import Onions
 from cluster.features.channels.host.paying.payer import Payer
+from cluster.features.channels.host.peering.addresses import AddressRelay
+from cluster.features.channels.host.peering.aliases import AliasKeeper
+from cluster.features.channels.host.peering.announcements import Announcements
+from cluster.features.channels.host.peering.notekeeping import Notekeeper
 from cluster.features.channels.host.peers import Peers, Talk
-from cluster.features.channels.host.preimage_relay import PreimageRelay
 from cluster.features.channels.host.preimages import Opener, Preimages
+from cluster.features.channels.host.receiving.preimage_relay import PreimageRelay
+from cluster.features.channels.host.receiving.unstored import judged_sales
 from cluster.features.channels.host.records import HostRecords, Note, PeerAhead
 from cluster.features.channels.host.recovering import Recovery
-from cluster.features.channels.host.reminding import Reminders
-from cluster.features.channels.host.returning import Returns
-from cluster.features.channels.host.rounds import Rounds
+from cluster.features.channels.host.recovery.handover import HandoverLeader
+from cluster.features.channels.host.recovery.reminding import Reminders
+from cluster.features.channels.host.recovery.returning import Returns
+from cluster.features.channels.host.recovery.succession import Succession
 from cluster.features.channels.host.shelves import Shelves
-from cluster.features.channels.host.succession import Succession
-from cluster.features.channels.host.suspended_clients import SuspendedClients
-from cluster.features.channels.host.trial import Trials
+from cluster.features.channels.host.status.accounts import Accounts
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.host.unstored import judged_sales
 from cluster.features.channels.host.visits import Visits
-from cluster.features.channels.protocol.abilities import abilities_of, from_strangers
-from cluster.features.channels.protocol.ability import Ability
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.books import CheckSpace, ReserveBook
-from cluster.features.channels.protocol.claims import ClaimLeader
-from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
-from cluster.features.channels.protocol.movements import AskMovements
-from cluster.features.channels.protocol.payments import AskForwards, AskReceipts, FetchInvoice, PaymentAsks
-from cluster.features.channels.protocol.receivable import Receivable
-from cluster.features.channels.protocol.reports import Replies
-from cluster.features.channels.protocol.requests import (
+from cluster.features.channels.protocol.clients.abilities import abilities_of, from_strangers
+from cluster.features.channels.protocol.clients.ability import Ability
+from cluster.features.channels.protocol.clients.books import CheckSpace, ReserveBook
+from cluster.features.channels.protocol.clients.host_requests import HostAnswer, HostAsks
+from cluster.features.channels.protocol.clients.movements import AskMovements
+from cluster.features.channels.protocol.clients.payments import (
+    AskForwards,
+    AskReceipts,
+    FetchInvoice,
+    PaymentAsks,
+)
+from cluster.features.channels.protocol.clients.receivable import Receivable
+from cluster.features.channels.protocol.clients.requests import (
     BookPiece,
     CancelChannel,
     CloseChannel,
@@ -64,6 +68,8 @@ from cluster.features.channels.protocol.requests import (
     Status,
     TryChannel,
 )
+from cluster.features.channels.protocol.members.claims import ClaimLeader
+from cluster.features.channels.protocol.reports import Replies
 from cluster.protocol.messages.codec import Message
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id

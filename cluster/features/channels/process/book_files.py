@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from cluster.features.channels.protocol.requests import MAX_BOOKS
+from cluster.features.channels.protocol.clients.requests import MAX_BOOKS
 from cluster.io.presence import paths_in
 from cluster.io.storage.files import fsync_directory, move, sync
 from frost.locks import LOCK_SIZE

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from chain.source import ChainFault, NoEvidence, NotTaken
 from cluster.features.channels.protocol.reports import MAX_REFUSAL_CHARS, MAX_RIVALS, Relay
-from cluster.features.channels.signer.chain_work import Broadcasts
+from cluster.features.channels.signer.chain.chain_work import Broadcasts
 from cluster.protocol.messages.types import Concern
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Tx

@@ -13,16 +13,16 @@ from chain.forks import Fork
 from chain.source import Source
 from cluster.errors import StateError
 from cluster.features.channels.process.fellow_prover import Asked, FellowProverThread
-from cluster.features.channels.protocol.chain import ChainOffer, ChainTalk, talk
+from cluster.features.channels.protocol.members.chain import ChainOffer, ChainTalk, talk
+from cluster.features.channels.signer.chain.shared_chain import Branches, Ports, SharedChain
 from cluster.features.channels.signer.fellows import Fellow
 from cluster.features.channels.signer.handler import ChannelHandler
 from cluster.features.channels.signer.member import Member
-from cluster.features.channels.signer.shared_chain import Branches, Ports, SharedChain
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import create_private
 from cluster.io.walletdb.backend_config import ElectrumBackend
 from cluster.io.walletdb.backends import connect_backends
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.blocks import ChainQuery

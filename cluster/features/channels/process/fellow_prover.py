@@ -12,8 +12,8 @@ from threading import Condition, Thread
 from chain.blocks import without_witness
 from chain.branches import branches
 from chain.source import MerkleProof, Source
-from cluster.features.channels.protocol.chain import BranchesAnswer
-from cluster.features.channels.signer.shared_chain import Branches
+from cluster.features.channels.protocol.members.chain import BranchesAnswer
+from cluster.features.channels.signer.chain.shared_chain import Branches
 from cluster.features.oracles.process.prover import ANSWER_S, Prover
 from cluster.protocol.messages.blocks import (
     MAX_PROOFS_BYTES,

@@ -7,8 +7,8 @@ from contextlib import suppress
 
 from chain.source import ChainFault, ChainTx
 from cluster.errors import StateError
+from cluster.features.channels.signer.chain.proven_channels import ProvenChannels
 from cluster.features.channels.signer.member import Member
-from cluster.features.channels.signer.proven_channels import ProvenChannels
 from cluster.features.oracles.process.block_sync import BlockSync, Steps
 from cluster.features.oracles.process.follower import Follower
 from cluster.features.oracles.signer.handler import OracleHandler

@@ -15,14 +15,14 @@ from cluster.errors import ConfigError
 from cluster.features.channels.process.fellow_chain import FellowChain
 from cluster.features.channels.process.watch import ChannelWatch, Members
 from cluster.features.channels.signer.addresses import AddressHandler, LinkState, Listening
-from cluster.features.channels.signer.disk import RESERVE_MIB, Disk
 from cluster.features.channels.signer.part import channels_of
+from cluster.features.channels.signer.storing.disk import RESERVE_MIB, Disk
 from cluster.io.storage.store import Store
 from cluster.io.transport import Pollable, listening_at
 from cluster.io.transport.members import Fellow, MemberLinks
-from cluster.process.config import Config
 from cluster.process.driver import Do
 from cluster.process.party import Party
+from cluster.process.settings.config import Config
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.roster.roster import Reachable

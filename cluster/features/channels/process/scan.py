@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from chain.source import ChainTx, Source
 from cluster.errors import StateError
-from cluster.features.channels.signer.mined import take_block
+from cluster.features.channels.signer.chain.mined import take_block
 from cluster.io.storage.files import read_private, write_private
 from lightning.bolt3.tx import Tx
 from lightning.publishing import is_signed_close

@@ -16,13 +16,13 @@ from chain.source import ChainFault, Sender, Source, Tip
 from cluster.errors import ClusterError
 from cluster.features.channels.process.broadcast_attempts import Attempt, summarise
 from cluster.features.channels.process.scan import ChannelScan
-from cluster.features.channels.signer.chain_work import Broadcasts, ChainWork
-from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.chain.chain_work import Broadcasts, ChainWork
+from cluster.features.channels.signer.chain.claiming import Claiming
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
 from cluster.io.walletdb.database import WalletDb
-from cluster.process.config import Config
 from cluster.process.driver import system_clock
+from cluster.process.settings.config import Config
 from cluster.protocol.machine.step import Now
 from cluster.protocol.wallets.wallet import Wallet
 from lightning.bolt3.commitment import is_marked

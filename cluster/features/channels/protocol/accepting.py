@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.members.orders import Refused
 from lightning.notes import Address
 from lightning.values import MAX_CHANNELS, U32, U63, Bytes33, Sats, Value
 

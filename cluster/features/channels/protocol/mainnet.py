@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.protocol.addresses import Standing
+from cluster.features.channels.protocol.members.addresses import Standing
 from cluster.protocol.roster.roster import Roster
 from lightning.group import Group
 

@@ -8,8 +8,8 @@ from msgspec import Meta
 
 from cluster.features.channels.protocol.accepting import OfferRule
 from cluster.features.channels.protocol.accounts import ForwardIds
-from cluster.features.channels.protocol.forwards import ForwardTerms
-from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
+from cluster.features.channels.protocol.members.forwards import ForwardTerms
+from cluster.features.channels.protocol.members.orders import MAX_ORDERS, Reply
 from lightning.book import MAX_BITS, MAX_SMALL_BITS, MIN_BITS
 from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict

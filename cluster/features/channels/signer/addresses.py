@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.addresses import (
+from cluster.features.channels.protocol.members.addresses import (
     MAX_FELLOWS,
     Address,
     Addresses,
@@ -29,7 +29,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Kind
-from cluster.protocol.records.channels import ChannelAddressRecord
+from cluster.protocol.records.channel.channels import ChannelAddressRecord
 from lightning.values import decode, encode
 
 NEEDS_HOST = "channel-needs-host"

@@ -8,11 +8,11 @@ from typing import Annotated
 
 import msgspec
 
-from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
-from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder
-from cluster.features.channels.protocol.loop_returns import ShowReturn
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.members import handover, hosts, orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.members.forwards import AskForward
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn
+from cluster.features.channels.protocol.members.orders import (
     MAX_ALIKE,
     MAX_ORDERS,
     NONCES_GONE,
@@ -21,7 +21,7 @@ from cluster.features.channels.protocol.orders import (
     Refused,
     Reply,
 )
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.members.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Replies
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import KINDS, Kind

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.types import SignedMessage
-from cluster.protocol.records.channels import ChannelVerdictRecord
+from cluster.protocol.records.channel.channels import ChannelVerdictRecord
 from cluster.protocol.records.log import Body
 from lightning.log import returning
 from lightning.log.state import Channel, Forward, Proposal

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
-from cluster.features.channels.protocol.forwards import MAX_EXPIRY_BLOCKS
+from cluster.features.channels.protocol.members.forwards import MAX_EXPIRY_BLOCKS
 from cluster.features.channels.signer.decisions import Decisions, SignedSpend, SpendEnded
 from cluster.features.channels.signer.membership import Membership
 from cluster.signer.judge.chain_report import SPENT_BLOCKS, WalletOnChain

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.members.orders import (
     NOT_READY,
     Acked,
     AskLog,
@@ -16,12 +16,12 @@ from cluster.features.channels.protocol.orders import (
     Propose,
     Reply,
 )
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces
-from cluster.features.channels.protocol.signing_orders import Place
-from cluster.features.channels.protocol.transfer import Receiver, Source, travels_whole
-from cluster.features.channels.signer.continuity import RECORDS_LOST
+from cluster.features.channels.protocol.members.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.members.signing_orders import Place
+from cluster.features.channels.protocol.members.transfer import Receiver, Source, travels_whole
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.secrets import ChannelSecrets
+from cluster.features.channels.signer.storing.continuity import RECORDS_LOST
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from lightning.group import Group

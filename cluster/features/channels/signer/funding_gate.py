@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Sequence
 
-from cluster.features.channels.protocol.forwards import is_undecided
-from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.members.forwards import is_undecided
+from cluster.features.channels.protocol.members.orders import NOT_READY
 from cluster.features.channels.signer.decisions import Decisions, SignedSpend
 from cluster.features.channels.signer.exit_coins import (
     ExitCoins,
@@ -30,8 +30,13 @@ from lightning.log.receiving import deadlines_of, exits_at_once
 from lightning.log.state import Channel, Forwarding, Stage
 from lightning.values import MAX_CHANNELS, MAX_HTLCS
 from lightning.views import ChannelView
-from policy.judging import channel_tags as tags
-from policy.judging.exit_coins import EXITS_PER_COIN, channels_covered, exit_violations, exits_in_time
+from policy.judging.lightning import channel_tags as tags
+from policy.judging.lightning.exit_coins import (
+    EXITS_PER_COIN,
+    channels_covered,
+    exit_violations,
+    exits_in_time,
+)
 from policy.judging.tags import CHAIN_FRESH
 from policy.profile.wording import sats
 from policy.verdict import Outcome, Reason

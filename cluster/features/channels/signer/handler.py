@@ -7,28 +7,28 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.orders import Order, Propose, Reply
+from cluster.features.channels.protocol.members.orders import Order, Propose, Reply
+from cluster.features.channels.protocol.members.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.protocol.reports import MAX_SUSPENDED, Replies, Report
-from cluster.features.channels.protocol.signing_orders import AskNonces, Draft, SignCommitment
 from cluster.features.channels.signer.addresses import AddressHandler
-from cluster.features.channels.signer.backups import backup_items
 from cluster.features.channels.signer.batches import answer_batch, refuse_stranger
-from cluster.features.channels.signer.continuity import Continuity
-from cluster.features.channels.signer.exchange import Exchange
 from cluster.features.channels.signer.fellows import Fellows
+from cluster.features.channels.signer.fellowship.exchange import Exchange
 from cluster.features.channels.signer.member import Member
 from cluster.features.channels.signer.membership import Membership
+from cluster.features.channels.signer.recovery.backups import backup_items
 from cluster.features.channels.signer.secrets import ChannelSecrets
+from cluster.features.channels.signer.storing.continuity import Continuity
 from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages import codec
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Identity, Message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.channels import ChannelAddressRecord
-from cluster.protocol.records.clocks import ClockRecord
+from cluster.protocol.records.channel.channels import ChannelAddressRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.signer.clocks import ClockRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.roster.roster import Roster, digest
 from cluster.signer.judge.chain_report import Spent

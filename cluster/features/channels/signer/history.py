@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from cluster.features.channels.signer.part import channels_of
-from cluster.protocol.records.channel_payloads import PreimageOpened, promise_in
-from cluster.protocol.records.channel_pieces import piece_in
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelHtlcsRecord, ChannelStateRecord
+from cluster.protocol.records.channel.channel_payloads import PreimageOpened, promise_in
+from cluster.protocol.records.channel.channel_pieces import piece_in
+from cluster.protocol.records.channel.channels import (
+    ChannelEntryRecord,
+    ChannelHtlcsRecord,
+    ChannelStateRecord,
+)
 from cluster.protocol.records.log import Body
 from cluster.signer.node.node import Node
 from lightning.log.state import State

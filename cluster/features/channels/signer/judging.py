@@ -7,8 +7,9 @@ from collections.abc import Callable, Iterable, Iterator
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.accepting import OfferRule
-from cluster.features.channels.protocol.host_requests import NameHost
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.clients.host_requests import NameHost
+from cluster.features.channels.protocol.clients.requests import CloseChannel, OpenChannel, Request, TryChannel
+from cluster.features.channels.protocol.members.orders import (
     BEHIND,
     NOT_READY,
     AskAbandon,
@@ -18,7 +19,6 @@ from cluster.features.channels.protocol.orders import (
     TryProposal,
 )
 from cluster.features.channels.protocol.reports import Wishes
-from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request, TryChannel
 from cluster.features.channels.signer.decisions import Abandoned, Approved, Decisions, one_for_each_book
 from cluster.features.channels.signer.funding_gate import FundingGate, PastCoins, Views
 from cluster.features.channels.signer.membership import Membership
@@ -37,8 +37,8 @@ from lightning.log.state import MAX_ENTRIES_AHEAD, Bounds, Channel, Proposal, St
 from lightning.log.steps import Fact, FactKind
 from lightning.log.tags import Tag
 from lightning.values import MAX_CHANNELS, Refusal, decode
-from policy.judging import channel_tags as tags
-from policy.judging.channels import (
+from policy.judging.lightning import channel_tags as tags
+from policy.judging.lightning.channels import (
     Counted,
     Opening,
     Standing,
@@ -47,7 +47,7 @@ from policy.judging.channels import (
     limits_of,
     opening_violations,
 )
-from policy.judging.exit_coins import exit_rate, exit_violations
+from policy.judging.lightning.exit_coins import exit_rate, exit_violations
 from policy.profile.channels import total_cap
 from policy.profile.oracles import OracleRule
 from policy.profile.profile import Profile

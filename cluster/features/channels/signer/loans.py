@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.loop_returns import MAX_LOCKUP_BYTES, ShowReturn, receipt_message
-from cluster.features.channels.protocol.orders import NOT_READY, Judged
+from cluster.features.channels.protocol.members.loop_returns import (
+    MAX_LOCKUP_BYTES,
+    ShowReturn,
+    receipt_message,
+)
+from cluster.features.channels.protocol.members.orders import NOT_READY, Judged
 from cluster.features.channels.signer.decisions import DebtsUnknown, Decisions, Loan, LoopOrdered
 from cluster.features.channels.signer.funding_gate import FundingGate
 from cluster.features.channels.signer.membership import Membership
@@ -16,13 +20,13 @@ from cluster.signer.judge.judgement import Judge
 from lightning.bolt3.tx import Tx
 from lightning.log.steps import Verdict
 from lightning.values import Refusal, encode
-from policy.judging.channel_tags import LOOP_RETURNED
 from policy.judging.facts import Debts
-from policy.judging.loops import lent_terms, limits_left
+from policy.judging.lightning.channel_tags import LOOP_RETURNED
+from policy.judging.lightning.loops import lent_terms, limits_left
 from policy.profile.channels import loop_out_rules
 from policy.profile.profile import Profile
 from taproot import CHANGE, OWN_INDEXES, OutPoint
-from taproot.reverse_swaps import RETURN_DEPTH, reverse_lockup
+from taproot.lightning.reverse_swaps import RETURN_DEPTH, reverse_lockup
 
 
 class Loans:

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.mainnet import backends_fault, dealer_fault, links_fault
+from cluster.features.channels.protocol.members.addresses import Standing
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.oracles.independence import blinding_fault, silencing_fault
 from lightning.log.state import Proposal
 from lightning.values import Refusal
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 from policy.profile.oracles import OracleRule
 
 

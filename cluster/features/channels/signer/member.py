@@ -9,37 +9,37 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import hosts, orders, payment_orders, signing_orders
-from cluster.features.channels.protocol.addresses import Standing
 from cluster.features.channels.protocol.fair_shares import fair_share
-from cluster.features.channels.protocol.forwards import AskForward
-from cluster.features.channels.protocol.handover import HandoverOrder, ShowPastHtlcs
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder
-from cluster.features.channels.protocol.loop_returns import ShowReturn
-from cluster.features.channels.protocol.orders import Done, Order, Reply
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces
+from cluster.features.channels.protocol.members import hosts, orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.members.addresses import Standing
+from cluster.features.channels.protocol.members.forwards import AskForward
+from cluster.features.channels.protocol.members.handover import HandoverOrder, ShowPastHtlcs
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn
+from cluster.features.channels.protocol.members.orders import Done, Order, Reply
+from cluster.features.channels.protocol.members.pieces import AskPieces, Pieces
 from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.signer.claiming import Claiming
-from cluster.features.channels.signer.coming_back import ComingBack
-from cluster.features.channels.signer.exits import Exits
+from cluster.features.channels.signer.chain.claiming import Claiming
+from cluster.features.channels.signer.chain.outlook import AT_RISK
+from cluster.features.channels.signer.closing.exits import Exits
+from cluster.features.channels.signer.closing.missed_expiries import MissedExpiries
+from cluster.features.channels.signer.closing.own_closes import OwnCloses
+from cluster.features.channels.signer.closing.stakes import Stakes
 from cluster.features.channels.signer.following import Follower
-from cluster.features.channels.signer.forwards import Forwards
-from cluster.features.channels.signer.hosts import Hosts
 from cluster.features.channels.signer.judging import Judging
 from cluster.features.channels.signer.loans import Loans
-from cluster.features.channels.signer.loop_orders import LoopOrders
 from cluster.features.channels.signer.mainnet import MainnetRules
 from cluster.features.channels.signer.membership import Membership
-from cluster.features.channels.signer.missed_expiries import MissedExpiries
-from cluster.features.channels.signer.outlook import AT_RISK
-from cluster.features.channels.signer.own_closes import OwnCloses
-from cluster.features.channels.signer.payments import Payments
-from cluster.features.channels.signer.preimages import PreimageOpener
-from cluster.features.channels.signer.retiring import Retiring
+from cluster.features.channels.signer.paying.forwards import Forwards
+from cluster.features.channels.signer.paying.loop_orders import LoopOrders
+from cluster.features.channels.signer.paying.payments import Payments
+from cluster.features.channels.signer.paying.preimages import PreimageOpener
+from cluster.features.channels.signer.recovery.coming_back import ComingBack
+from cluster.features.channels.signer.recovery.hosts import Hosts
+from cluster.features.channels.signer.recovery.retiring import Retiring
 from cluster.features.channels.signer.revocations import OUTDATED, keep_proof, outdating
 from cluster.features.channels.signer.secrets import ChannelSecrets
 from cluster.features.channels.signer.signing import ChannelSigner
-from cluster.features.channels.signer.stakes import Stakes
 from cluster.features.channels.signer.unstored import UnstoredState
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
@@ -54,10 +54,10 @@ from lightning.log.certificates import sign_verdict
 from lightning.log.state import Stage
 from lightning.log.steps import Entry, Fact, FactKind, Verdict
 from lightning.values import MAX_CHANNELS, Refusal
-from policy.judging.exit_coins import FEE_COINS
+from policy.judging.lightning.exit_coins import FEE_COINS
 
 if TYPE_CHECKING:
-    from cluster.features.channels.signer.shared_chain import SharedChain
+    from cluster.features.channels.signer.chain.shared_chain import SharedChain
 
 NOT_THE_HOST = "channel-not-the-host"
 

@@ -9,21 +9,16 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from cluster.features.channels.protocol.group import group_of
-from cluster.features.channels.protocol.orders import NOT_READY
-from cluster.features.channels.signer.continuity import RECORDS_LOST, Continuity
-from cluster.features.channels.signer.disk import Disk
-from cluster.features.channels.signer.shown_entries import Shown
+from cluster.features.channels.protocol.members.orders import NOT_READY
+from cluster.features.channels.signer.storing.continuity import RECORDS_LOST, Continuity
+from cluster.features.channels.signer.storing.disk import Disk
+from cluster.features.channels.signer.storing.shown_entries import Shown
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Identity
-from cluster.protocol.records.channel_events import EventRecords
-from cluster.protocol.records.channel_payloads import (
-    ExitApproved,
-    PreimageOpened,
-    Stored,
-    promise_in,
-)
-from cluster.protocol.records.channel_pieces import piece_in
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelsBack, ChannelStateRecord
+from cluster.protocol.records.channel.channel_events import EventRecords
+from cluster.protocol.records.channel.channel_payloads import ExitApproved, PreimageOpened, Stored, promise_in
+from cluster.protocol.records.channel.channel_pieces import piece_in
+from cluster.protocol.records.channel.channels import ChannelEntryRecord, ChannelsBack, ChannelStateRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

@@ -10,7 +10,7 @@ from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.channels import ChannelRecord
+from cluster.protocol.records.channel.channels import ChannelRecord
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.channel_wallet import is_channel_member
@@ -20,7 +20,7 @@ _LATE_IMPORTS = (
     "cluster.io.storage.side_table",
     "cluster.signer.judge.gated",
     "cluster.signer.judge.paid",
-    "policy.judging.payments",
+    "policy.judging.lightning.payments",
     "policy.profile.channels",
 )
 """What store and judges import for channels. It is loaded with the part, while a failure only holds the wallet."""

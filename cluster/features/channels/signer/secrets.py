@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
-from cluster.features.channels.protocol.signing_orders import Place
+from cluster.features.channels.protocol.members.signing_orders import Place
 from cluster.signer.node.vault import NoncesGone, Vault
 from curve import Point, tweaked_key
 from frost.errors import ProtocolError

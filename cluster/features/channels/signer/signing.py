@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.protocol.orders import AskSecret, Opening
-from cluster.features.channels.protocol.signing_orders import (
+from cluster.features.channels.protocol.members.orders import AskSecret, Opening
+from cluster.features.channels.protocol.members.signing_orders import (
     AskExitNonce,
     AskNonces,
     Draft,

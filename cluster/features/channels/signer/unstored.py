@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.chain.claiming import Claiming
 from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from lightning.views import Ending

@@ -31,7 +31,7 @@ from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery, Attested
 from cluster.protocol.oracles.freshness import attested_fault
-from cluster.protocol.records.oracles import ORACLE_CONFLICT, FollowedFrom, OracleConflict
+from cluster.protocol.records.signer.oracles import ORACLE_CONFLICT, FollowedFrom, OracleConflict
 from cluster.signer.node.node import Node
 from policy.profile.oracles import OracleRule
 from taproot import Network

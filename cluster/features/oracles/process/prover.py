@@ -14,7 +14,7 @@ from cluster.errors import ClusterError
 from cluster.io.presence import exists
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backends import connect_backends
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.messages.blocks import (
     COIN_TAG_BYTES,
     MAX_HEADERS,

@@ -12,8 +12,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import check_private_file, write_private
 from cluster.io.transport import check_endpoint
 from cluster.io.walletdb.backend_config import BackendConfig, read_chain, write_chain
-from cluster.process.config import read_socks
-from cluster.process.oracle_config import read_height
+from cluster.process.settings.config import read_socks
+from cluster.process.settings.oracle_config import read_height
 from policy.profile.tree import Fields, Node, ProfileError, need_flag, need_number, need_text
 
 DEFAULT_LISTEN = "tcp://127.0.0.1:7714"

@@ -25,8 +25,8 @@ from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.carrying import is_awaited, members_for
 from cluster.protocol.members.exchange import Offer, Store, accept
 from cluster.protocol.members.roster_store import RosterStore
+from cluster.protocol.messages.changes.members import Held
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import Held
 from cluster.protocol.messages.unsigned import UNSIGNED, Carried, read_unsigned
 from cluster.signer.node.owner_commands import MembersImported
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.admin.member_replies import InvitationSent
-from cluster.admin.member_requests import OpenInvitation
+from cluster.admin.control.member_replies import InvitationSent
+from cluster.admin.control.member_requests import OpenInvitation
 from cluster.io.transport import Links
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.messages.codec import encode

@@ -69,7 +69,7 @@ def _successor_records(party: Party, pending: Pending) -> list[Record]:
     is_successor = any(member.identity == party.part.identity and member.replaces for member in added)
     if not (is_successor and party.config.is_client_or_viewer):
         return []
-    from cluster.protocol.records.own import ProgramsHeld  # a signing node never loads it
+    from cluster.protocol.records.client.own import ProgramsHeld  # a signing node never loads it
 
     return [note(ProgramsHeld(time.time_ns() // 1_000_000))]
 

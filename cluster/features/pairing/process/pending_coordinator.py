@@ -12,9 +12,9 @@ from contextlib import ExitStack, closing
 
 from msgspec import to_builtins
 
-from cluster.admin.member_files import read_members_file, roster_store_copy
-from cluster.admin.member_requests import ExportMembers, ImportMembers
-from cluster.admin.member_views import members_shown
+from cluster.admin.control.member_requests import ExportMembers, ImportMembers
+from cluster.admin.members.member_files import read_members_file, roster_store_copy
+from cluster.admin.members.member_views import members_shown
 from cluster.features.pairing.process.pending import enter_roster, load_pending, still_pending
 from cluster.features.pairing.protocol.admission.plan import Pending
 from cluster.io.transport import CoordinatorEndpoint, CoordinatorLinks, listening_at
@@ -27,10 +27,10 @@ from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.carrying import members_for
 from cluster.protocol.members.exchange import Offer, accept, assembled
+from cluster.protocol.messages.changes.members import Members
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, open_message
 from cluster.protocol.messages.hello import RELEASE_ID, Hello
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Kind
-from cluster.protocol.messages.members import Members
 from cluster.protocol.messages.unsigned import UNSIGNED, Carried, read_unsigned
 from cluster.protocol.records.log import Head
 from cluster.protocol.records.members import LinkRecord

@@ -9,9 +9,9 @@ from contextlib import ExitStack, closing
 
 from msgspec import to_builtins
 
-from cluster.admin.member_files import read_members_file, roster_store_copy
-from cluster.admin.member_requests import ExportMembers, ImportMembers
-from cluster.admin.member_views import members_shown
+from cluster.admin.control.member_requests import ExportMembers, ImportMembers
+from cluster.admin.members.member_files import read_members_file, roster_store_copy
+from cluster.admin.members.member_views import members_shown
 from cluster.errors import ClusterError
 from cluster.features.pairing.process.carrier import Carrier
 from cluster.features.pairing.process.pending import (

@@ -15,8 +15,8 @@ from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.gateway import answer_to, who_answered
 from cluster.protocol.members.copies import copied_links
 from cluster.protocol.members.history import History
+from cluster.protocol.messages.changes.members import MAX_LINKS, Link
 from cluster.protocol.messages.codec import Identity, decode, encode
-from cluster.protocol.messages.members import MAX_LINKS, Link
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.roster.roster import digest
 from curve import tagged_hash

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, get_args
 
-from cluster.features.phone.device import wallet_acts
-from cluster.features.phone.device.payment_facts import stages
 from cluster.features.phone.device.phone import Phone
+from cluster.features.phone.device.wallet import wallet_acts
+from cluster.features.phone.device.wallet.payment_facts import stages
 
 __all__ = ["ACTS", "Call"]
 

@@ -23,9 +23,9 @@ from cluster.features.airgap.protocol.bundles import read_answer, read_bundle
 from cluster.features.airgap.protocol.refusals import asks_for_proof, refusal_warnings
 from cluster.features.phone.device.host import ROUND_TRIP, Journal, PhoneHost
 from cluster.features.phone.device.node import PhoneNode
-from cluster.features.phone.device.own_approvals import OwnApprovals
+from cluster.features.phone.device.wallet.own_approvals import OwnApprovals
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.offline import BundleAsk, BundleReply, Outcome
+from cluster.protocol.messages.spending.offline import BundleAsk, BundleReply, Outcome
 from cluster.protocol.messages.types import SignedMessage
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.precedents import warning_kinds

@@ -12,8 +12,8 @@ from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.copies import copied_links
 from cluster.protocol.members.history import History
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import Link
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED, newer_data_text
 from cluster.protocol.messages.types import Bytes32, Count
 from cluster.protocol.wallets.backup import Links, without_links

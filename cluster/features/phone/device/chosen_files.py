@@ -9,17 +9,17 @@ from base64 import b64encode
 
 from msgspec import Struct, ValidationError, convert, to_builtins
 
-from cluster.admin.pending import Difference
-from cluster.admin.policies import change_texts, lists_in, payee_files
-from cluster.admin.replies import ChangeTexts
-from cluster.admin.request_fields import Json, id_of
+from cluster.admin.control.pending import Difference
+from cluster.admin.control.replies import ChangeTexts
+from cluster.admin.control.request_fields import Json, id_of
+from cluster.admin.policy.policies import change_texts, lists_in, payee_files
 from cluster.errors import UsageError
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.payee_files import parse_payees, payee_list
 from cluster.io.settings.user_files import unwrapped
 from cluster.protocol.messages.kinds import PolicyChange
-from cluster.protocol.requests.changed_destinations import ChangedDestinations
-from cluster.protocol.requests.destinations_shown import WalletNames
+from cluster.protocol.requests.changes.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.changes.destinations_shown import WalletNames
 from cluster.signer.node.node import Node
 from policy.comparing.diff import compare
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists

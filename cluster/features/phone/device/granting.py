@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping
 
 from msgspec import to_builtins
 
+from cluster.admin.control.replies import GrantLeftHere
+from cluster.admin.control.request_fields import text_of
+from cluster.admin.control.requests import GiveGrant
 from cluster.admin.facts import called, grant_facts, no_policy
-from cluster.admin.replies import GrantLeftHere
-from cluster.admin.request_fields import text_of
-from cluster.admin.requests import GiveGrant
 from cluster.errors import StateError, UsageError
 from cluster.protocol.inputs.dates import until_ms
 from cluster.protocol.inputs.destinations import read_policy_payee

@@ -8,15 +8,15 @@ from contextlib import suppress
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from cluster.admin.member_edits import suspended_by
-from cluster.admin.member_effects import KnownPolicies
-from cluster.admin.member_files import read_members_file, roster_store_copy
-from cluster.admin.member_requests import AnswerMembers, ExportMembers, ImportMembers, ListMembers
-from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
-from cluster.admin.member_views import members_shown
-from cluster.admin.node_changes import check_acknowledged
-from cluster.admin.request_fields import text_of
-from cluster.admin.requests import by_verb
+from cluster.admin.control.member_edits import suspended_by
+from cluster.admin.control.member_requests import AnswerMembers, ExportMembers, ImportMembers, ListMembers
+from cluster.admin.control.request_fields import text_of
+from cluster.admin.control.requests import by_verb
+from cluster.admin.members.member_effects import KnownPolicies
+from cluster.admin.members.member_files import read_members_file, roster_store_copy
+from cluster.admin.members.member_reviews import ChangeReview, own_policies, review_of
+from cluster.admin.members.member_views import members_shown
+from cluster.admin.members.node_changes import check_acknowledged
 from cluster.errors import AuthenticationError, PeerError, Refused, StateError, UsageError
 from cluster.features.pairing.newcomer_policies import compared_at
 from cluster.features.pairing.protocol.gateway_links import (
@@ -25,9 +25,9 @@ from cluster.features.pairing.protocol.gateway_links import (
     membership_proof,
     read_links,
 )
+from cluster.features.phone.device.approver.person import PhonePerson
 from cluster.features.phone.device.host import PhoneHost, called
 from cluster.features.phone.device.node import PhoneNode
-from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.exchange import Offer

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from cluster.admin.control.payee_requests import ProposePayee
 from cluster.admin.facts import called
-from cluster.admin.payee_requests import ProposePayee
 from cluster.errors import UsageError
+from cluster.features.phone.device.approver.person import PhonePerson
 from cluster.features.phone.device.node import PhoneNode
-from cluster.features.phone.device.person import PhonePerson
 from cluster.protocol.inputs.destinations import read_policy_payee
 from cluster.protocol.inputs.forms import at_field, without_marks
 from cluster.protocol.inputs.proposed_payees import check_name
-from taproot.invoices import payee_text
+from taproot.lightning.invoices import payee_text
 
 __all__ = ["payee_proposal"]
 

@@ -7,13 +7,13 @@ from contextlib import contextmanager
 
 from msgspec import Struct, to_builtins
 
-from cluster.admin.answered import Answered
+from cluster.admin.control.proofs import proof_of
+from cluster.admin.control.request_fields import text_of
+from cluster.admin.control.requests import ConfirmCopy, Decide, GetBackup, GetChallenge, Request
 from cluster.admin.facts import called
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.payee_verbs import PAYEES
-from cluster.admin.proofs import proof_of
-from cluster.admin.request_fields import text_of
-from cluster.admin.requests import ConfirmCopy, Decide, GetBackup, GetChallenge, Request
+from cluster.admin.policy.payee_verbs import PAYEES
+from cluster.admin.signing.answered import Answered
 from cluster.errors import AuthenticationError
 from cluster.features.airgap.admin import AIR_GAP
 from cluster.features.channels.feature import CHANNEL_KEYGEN, CHANNELS
@@ -31,8 +31,8 @@ from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.messages.changes.device_notes import Device
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.device_notes import Device
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.types import Bytes32, SignedMessage
 from cluster.protocol.records.listed import MemoryLog

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
 from cluster.features.pairing.protocol.gateway import TICKET_BYTES, GatewayLink, answer_to
+from cluster.features.phone.device.approver.person import PhonePerson
 from cluster.features.phone.device.backup import packed
 from cluster.features.phone.device.device import (
     ADMISSION,
@@ -24,16 +25,15 @@ from cluster.features.phone.device.device import (
     stored_roster,
     unsealed,
 )
-from cluster.features.phone.device.first_device import CLIENT, client_of
 from cluster.features.phone.device.host import ROUND_TRIP, Journal, PhoneHost, called
-from cluster.features.phone.device.keygen import generate_key
+from cluster.features.phone.device.joining.keygen import generate_key
+from cluster.features.phone.device.joining.pairing import JOINING, PhonePairing, is_key_unused
+from cluster.features.phone.device.joining.recovering import RESTORED_POLICY, restored_policy
+from cluster.features.phone.device.joining.setup import PhoneSetup
 from cluster.features.phone.device.node import PhoneNode
-from cluster.features.phone.device.pairing import JOINING, PhonePairing, is_key_unused
-from cluster.features.phone.device.paying import Paying
-from cluster.features.phone.device.person import PhonePerson
-from cluster.features.phone.device.recovering import RESTORED_POLICY, restored_policy
-from cluster.features.phone.device.setup import PhoneSetup
 from cluster.features.phone.device.uploads import Uploads
+from cluster.features.phone.device.wallet.first_device import CLIENT, client_of
+from cluster.features.phone.device.wallet.paying import Paying
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.roster_store import RosterStore, later_roster
 from cluster.protocol.messages.codec import decode, encode
@@ -283,8 +283,8 @@ class Phone(PhoneSetup):
         If that is another coordinator's, the phone keeps its second gateway, or else the present one as that.
         If a member leads a rescue at that address, it may ask only for a rescue, and only until the phone locks.
         """
+        from cluster.features.phone.device.joining.rescuing import rescuer_at
         from cluster.features.phone.device.members import gateway_coordinator
-        from cluster.features.phone.device.rescuing import rescuer_at
 
         self._unsealed(secret).wipe()
         where, running = GatewayLink.read(link).where, self._running

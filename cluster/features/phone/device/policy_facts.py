@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from msgspec import Struct, to_builtins
 
-from cluster.admin.node_policies import NodePolicies, NodePolicy
-from cluster.admin.policy_payees import merge_payees, payees_in
+from cluster.admin.policy.node_policies import NodePolicies, NodePolicy
+from cluster.admin.policy.policy_payees import merge_payees, payees_in
 from cluster.errors import one_line
-from cluster.protocol.requests.destinations_shown import DestinationShown
+from cluster.protocol.requests.changes.destinations_shown import DestinationShown
 from cluster.signer.node.policies.payees.payee_texts import is_in_growing_list, is_payee, scripts_in
 from policy.explaining.prose import Sentence, explain_profile
 from policy.profile.profile import Profile

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict
 
-from cluster.admin.policies import wallet_named
+from cluster.admin.policy.policies import wallet_named
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, possible_upgrades
 from cluster.signer.node.node import Node
 

@@ -11,7 +11,7 @@ from cluster.signer.node.node import Node
 from cluster.signer.node.requests.ticket import State
 from policy.judging.judge import judge
 
-_CODE = ("taproot.message_text", "taproot.message_proofs", "policy.judging.proofs")
+_CODE = ("taproot.messages.message_text", "taproot.messages.message_proofs", "policy.judging.proofs")
 
 
 class ProofPart(Part):

@@ -14,9 +14,14 @@ from cluster.protocol.messages.codec import Message, header_of
 from cluster.protocol.messages.kinds import NO_ID, Busy, Decision, Kind
 from cluster.protocol.records.journal import JudgedRecord, RequestRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
 from cluster.protocol.records.past import request_mark, spend_mark, transfer_mark
-from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, RefusedSpend, UnrequestedSpend
+from cluster.protocol.records.signer.oracles import FollowedFrom, OracleConflict
+from cluster.protocol.records.signer.sources import (
+    ChainFactsRecord,
+    ChainSeen,
+    RefusedSpend,
+    UnrequestedSpend,
+)
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import spend_id_of
 from cluster.protocol.wallets.wallet import Wallet

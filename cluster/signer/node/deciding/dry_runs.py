@@ -13,7 +13,7 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, WrongParty, open_inner
 from cluster.protocol.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
-from cluster.protocol.messages.signing import Report
+from cluster.protocol.messages.spending.signing import Report
 from cluster.protocol.requests import bill_questions as codes
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.bill_questions import FORGOTTEN, QUESTIONS_PER_DRY_RUN, asked_script
@@ -27,7 +27,7 @@ from cluster.signer.judge.judgement import Judge, Replies
 from cluster.signer.node.requests.ticket import State
 from cluster.signer.node.requests.tickets import Tickets
 from cluster.signer.peers.heads import HeadHandler
-from policy.judging.channel_tags import INVOICE_TWICE
+from policy.judging.lightning.channel_tags import INVOICE_TWICE
 
 TRIAL_BUSY = "trial-busy"
 """The code for a client that has reached its hourly limit of dry runs or requests."""

@@ -13,9 +13,9 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.votes import is_policy_refusal
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Topic, Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.closing import Refusal, Refused
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import MAX_CODES, NO_ID, Decision, Kind, Verdict
+from cluster.protocol.messages.spending.closing import Refusal, Refused
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.precedents import refused_by
 from cluster.protocol.requests.subject import Subject

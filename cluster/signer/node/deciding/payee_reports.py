@@ -7,8 +7,14 @@ from itertools import accumulate
 from msgspec.structs import replace
 
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.payee_facts import NAME_LISTED
-from cluster.protocol.messages.signing import MAX_TOLD_OUTPUTS, Decision, Report, Verdict, verdict_limit
+from cluster.protocol.messages.spending.payee_facts import NAME_LISTED
+from cluster.protocol.messages.spending.signing import (
+    MAX_TOLD_OUTPUTS,
+    Decision,
+    Report,
+    Verdict,
+    verdict_limit,
+)
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.judgement import Judgement
 from cluster.signer.node.requests.known_payees import KnownPayees

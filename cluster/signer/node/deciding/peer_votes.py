@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 from cluster.protocol.board.votes import is_owners_refusal
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.spending.activity import ActivityEntry
 from cluster.protocol.records.journal import PeerRefusedRecord
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.roster.roster import Roster

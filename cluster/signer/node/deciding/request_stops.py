@@ -20,9 +20,9 @@ from cluster.protocol.board.closings import (
 )
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, Refusal, Refused
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.spending.closing import REFUSED_BY_OTHERS, WITHDRAWN, Refusal, Refused
 from cluster.protocol.records.journal import AnswerRecord
 from cluster.protocol.requests.precedents import payees_of, refused_by
 from cluster.protocol.wallets.wallet import Wallet

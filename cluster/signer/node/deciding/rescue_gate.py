@@ -20,8 +20,8 @@ from cluster.protocol.messages.kinds import (
     Propose,
     SignedMessage,
 )
-from cluster.protocol.messages.offline import BundleReply, Reserve
-from cluster.protocol.messages.signing import Final, Order
+from cluster.protocol.messages.spending.offline import BundleReply, Reserve
+from cluster.protocol.messages.spending.signing import Final, Order
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.roster.roster import Roster

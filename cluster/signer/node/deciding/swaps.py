@@ -7,7 +7,7 @@ from itertools import islice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message, WrongParty, open_inner
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.messages.spending.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
 from cluster.protocol.requests.query_limit import QueryLimit
 from cluster.protocol.requests.request_store import HasQuota
 from cluster.protocol.requests.subject import Subject

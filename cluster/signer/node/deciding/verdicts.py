@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from cluster.protocol.board.board import Board
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.holds import HoldKind
+from cluster.protocol.messages.changes.tags import TAG_SIGNED, EarlierRequest
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.kinds import (
     Decision,
     Kind,
@@ -23,8 +24,7 @@ from cluster.protocol.messages.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.protocol.messages.signing import MAX_TOLD_SUSPENDED, Remaining, Report
-from cluster.protocol.messages.tags import TAG_SIGNED, EarlierRequest
+from cluster.protocol.messages.spending.signing import MAX_TOLD_SUSPENDED, Remaining, Report
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ClosedRecord,

@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.changes.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
+from cluster.protocol.messages.changes.holds import HoldKind
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, header_of
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
-from cluster.protocol.messages.holds import HoldKind
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.records.freezes import FreezeIssued, FreezeReceived
 from cluster.protocol.records.journal import FrozenRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.signer.freezes import FreezeIssued, FreezeReceived
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_relayed
 from cluster.protocol.requests.passed_freezes import PassedFreeze
 from cluster.protocol.roster.roster import Roster

@@ -12,11 +12,16 @@ from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.freezes import (
+    FREEZE_LIFE_MS,
+    MAX_EXCEPTIONS,
+    FreezeReceipt,
+    FreezeRequest,
+)
 from cluster.protocol.messages.codec import header_of, stored_message
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, MAX_EXCEPTIONS, FreezeReceipt, FreezeRequest
 from cluster.protocol.messages.kinds import Header, SignedMessage
-from cluster.protocol.records.freezes import FreezeMoved, FreezeReceived
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.signer.freezes import FreezeMoved, FreezeReceived
 from cluster.protocol.requests.passed_freezes import PassedFreeze
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

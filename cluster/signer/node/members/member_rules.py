@@ -13,7 +13,7 @@ from cluster.protocol.members.device_members import beside, client_name
 from cluster.protocol.members.minor_changes import is_minor
 from cluster.protocol.members.roster_store import Change, RosterStore
 from cluster.protocol.members.statements import Answer, Edits, NodeEdits
-from cluster.protocol.requests.policy_changes import missing_consents, rule_of
+from cluster.protocol.requests.changes.policy_changes import missing_consents, rule_of
 from policy.profile.change_rule import ChangeRule
 from policy.profile.profile import Profile
 

@@ -28,10 +28,9 @@ from cluster.protocol.members.statements import (
     Vote,
     link_id,
 )
+from cluster.protocol.messages.changes.holds import HoldKind
+from cluster.protocol.messages.changes.members import WalletProof
 from cluster.protocol.messages.codec import Identity
-from cluster.protocol.messages.holds import HoldKind
-from cluster.protocol.messages.members import WalletProof
-from cluster.protocol.records.clocks import PeersHeardRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import (
     HoldersApproved,
@@ -43,6 +42,7 @@ from cluster.protocol.records.members import (
     Resumed,
     Suspended,
 )
+from cluster.protocol.records.signer.clocks import PeersHeardRecord
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge

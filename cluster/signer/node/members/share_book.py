@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from cluster.protocol.members.attempt import Attempt
 from cluster.protocol.members.share_chain import ShareChain
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.heads import QuarantineRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import HoldersApproved, ShareCertified, ShareDealt
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.heads import QuarantineRecord
 from frost.reshare import ReshareProposal
 
 

@@ -19,9 +19,14 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.vetoes import vouched_cancellers
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.policies import (
+    MAX_CHANGE_BYTES,
+    MAX_TEXT_BYTES,
+    MAX_WAIT_MS,
+    OUTLASTS_MS,
+)
 from cluster.protocol.messages.kinds import NO_ID, PolicyChange, PolicyEnded
-from cluster.protocol.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES, MAX_WAIT_MS, OUTLASTS_MS
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import (
     ChangeConsented,
@@ -30,11 +35,11 @@ from cluster.protocol.records.changes import (
     ChangeListsProposed,
     ChangeProposed,
 )
-from cluster.protocol.records.holds import PolicyAmended
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import Body
-from cluster.protocol.requests.carried_changes import WithEdits, carried
-from cluster.protocol.requests.policy_changes import (
+from cluster.protocol.records.signer.holds import PolicyAmended
+from cluster.protocol.requests.changes.carried_changes import WithEdits, carried
+from cluster.protocol.requests.changes.policy_changes import (
     Terms,
     describe_destinations,
     destinations_between,
@@ -53,7 +58,7 @@ from policy.profile.payee_lists import NO_PAYEES, USE_PAYEE_FILE
 from policy.profile.profile import Profile
 
 if TYPE_CHECKING:
-    from cluster.protocol.requests.changed_destinations import ChangedDestinations
+    from cluster.protocol.requests.changes.changed_destinations import ChangedDestinations
 
 MAX_A_DAY = 8
 """The most changes that a node may propose in 24 hours, since its peers store each of them."""

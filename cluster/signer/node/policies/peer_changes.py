@@ -15,13 +15,13 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.vetoes import vouch
 from cluster.protocol.machine.step import ApprovalPrompt, Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeDelayed, ChangeEnded, ChangeHeard
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.requests.consenters import may_send, roles_of
-from cluster.protocol.requests.policy_changes import (
+from cluster.protocol.requests.changes.consenters import may_send, roles_of
+from cluster.protocol.requests.changes.policy_changes import (
     MAX_LISTED_CHARS,
     Reading,
     Terms,

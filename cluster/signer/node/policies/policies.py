@@ -16,7 +16,7 @@ from cluster.protocol.messages.kinds import Hello, WalletState
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.changes import ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
+from cluster.protocol.requests.changes.policy_changes import impossible_consents, rule_of
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge

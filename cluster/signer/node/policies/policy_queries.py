@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Container
 
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.policy_queries import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.policy_queries import PolicyQuery, PolicyQueryRelay
-from cluster.protocol.requests.policy_answers import ActivePolicy, seal_policy
+from cluster.protocol.requests.changes.policy_answers import ActivePolicy, seal_policy
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.judgement import Judge
 

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.notes import Notes
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
 from cluster.protocol.messages.codec import Identity, decode, encode
-from cluster.protocol.messages.device_notes import LATEST_NOTE_MS, MAX_NOTE_BYTES, Device, DeviceNote
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED
-from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NoteKept
+from cluster.protocol.records.signer.clocks import BootRecord
 from cluster.protocol.roster.device_notes import Noted, sign_note
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.noted_policy import noted_policy

@@ -15,14 +15,14 @@ from cluster.protocol.board.statements import Kept, may_write
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.device_notes import MAX_AMENDED
-from cluster.protocol.messages.holds import HoldBody, HoldKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.device_notes import MAX_AMENDED
+from cluster.protocol.messages.changes.holds import HoldBody, HoldKind
 from cluster.protocol.records.changes import ChangeProposed
-from cluster.protocol.records.holds import HoldRestored, HoldSettled, PolicyAmended
 from cluster.protocol.records.journal import FrozenRecord, GrantRevoked, PolicyRecord, ThawedRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import Resumed, Suspended
+from cluster.protocol.records.signer.holds import HoldRestored, HoldSettled, PolicyAmended
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.restored import HOLD_RESTORED, POLICY_OUTDATED
 from cluster.signer.node.members.members import MemberHandler

@@ -13,7 +13,9 @@ from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
-from cluster.protocol.messages.held import (
+from cluster.protocol.messages.hello import RESTART_EVERY_MS
+from cluster.protocol.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedMessage
+from cluster.protocol.messages.spending.held import (
     MAX_HELD_PARTS,
     MAX_HELD_REQUESTS,
     MAX_HELD_WALLETS,
@@ -25,8 +27,6 @@ from cluster.protocol.messages.held import (
     HeldWallet,
     HeldWalletId,
 )
-from cluster.protocol.messages.hello import RESTART_EVERY_MS
-from cluster.protocol.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedMessage
 from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

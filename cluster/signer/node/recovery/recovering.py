@@ -9,10 +9,10 @@ from cluster.protocol.keys.seed import Keys
 from cluster.protocol.members.copies import history_of, joint_history, roster_records
 from cluster.protocol.members.effective import effective_roster
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import CopyConfirmed, WalletComplete, WalletRecord
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.members import SettingsKept, Suspended
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import NodeEntry
 from cluster.protocol.wallets.backup import Backup, BackupError, every_wallet

@@ -1,4 +1,4 @@
-"""What a node's requests need from `cluster.features.channels.signer.payments`. Only type checkers load
+"""What a node's requests need from `cluster.features.channels.signer.paying.payments`. Only type checkers load
 this.
 """
 
@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
 from cluster.signer.node.requests.ticket import TicketTrace
 
 

@@ -8,8 +8,8 @@ from itertools import filterfalse
 
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.payee_names import added_payees
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payee_facts import Recognition
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.spending.payee_facts import Recognition
 from cluster.protocol.payees.knowledge import NOBODY, Directory, Knowledge
 from cluster.protocol.payees.our_wallets import our_wallets
 from cluster.protocol.payees.recognising import listed_namesake, paid_in, who_is_paid

@@ -13,14 +13,14 @@ from msgspec.structs import replace
 
 from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.payee_facts import ClaimedName
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.payees.knowledge import EarlierPayment
 from cluster.protocol.payees.recognising import paid_in
 from cluster.protocol.payees.shown import payee_or_script
 from cluster.protocol.records.journal import Coin
 from cluster.protocol.records.log import Body, Record
 from cluster.protocol.records.past import Known, RecordLog, known_mark, paid_coin_mark, payee_marks
-from cluster.protocol.records.payees_paid import ROWS_PER_RECORD, PaidRow, PayeesPaid
+from cluster.protocol.records.signer.payees_paid import ROWS_PER_RECORD, PaidRow, PayeesPaid
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.precedents import coins_in

@@ -11,13 +11,13 @@ from msgspec.structs import replace
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
 from cluster.protocol.messages.kinds import SignedMessage
-from cluster.protocol.messages.signing import PayeeRefused, PayeeRemoved, Report
-from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.messages.spending.signing import PayeeRefused, PayeeRemoved, Report
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, payment_mark, request_mark
-from cluster.protocol.records.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.rejections import RejectionEnded
+from cluster.protocol.records.signer.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from cluster.protocol.messages.closing import Refused
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.signing import PayeeRefused
-from cluster.protocol.records.precedents import RefusalRecord
+from cluster.protocol.messages.spending.closing import Refused
+from cluster.protocol.messages.spending.signing import PayeeRefused
+from cluster.protocol.records.signer.precedents import RefusalRecord
 from cluster.protocol.requests.precedents import (
     BINDS_MS,
     MAX_CHANGES,

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 
 from cluster.protocol.board.rejections import payee_hash
 from cluster.protocol.board.statements import statement_id
-from cluster.protocol.messages.board import Statement
-from cluster.protocol.messages.rejections import Rejected
-from cluster.protocol.messages.signing import PayeeRefused
+from cluster.protocol.messages.changes.board import Statement
+from cluster.protocol.messages.changes.rejections import Rejected
+from cluster.protocol.messages.spending.signing import PayeeRefused
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.records.snapshots import SnapshotRecord

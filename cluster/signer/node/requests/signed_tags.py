@@ -7,7 +7,7 @@ from itertools import chain
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.tags import TAG_SIGNED
+from cluster.protocol.messages.changes.tags import TAG_SIGNED
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, tag_mark
 from cluster.protocol.records.snapshots import SnapshotRecord
@@ -15,7 +15,7 @@ from cluster.protocol.records.table import read
 from cluster.protocol.records.tags import TagsSigned
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.judgement import Judge
-from policy.judging.channel_tags import INVOICE_TWICE
+from policy.judging.lightning.channel_tags import INVOICE_TWICE
 
 REMEMBERED_MS = 90 * 86_400_000
 """How long a signed tag bars other spends."""

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.tags import TAG_WITHDRAWN, TOKEN_REVOKED, Tags, subject_of
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.tags import TAG_WITHDRAWN, TOKEN_REVOKED, Tags, subject_of
 
 STOP_CODES = {StatementKind.REVOCATION: TOKEN_REVOKED, StatementKind.TAG_WITHDRAWAL: TAG_WITHDRAWN}
 """The code with which each kind of stop refuses a request."""

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.tags import Tags
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import (
     MAX_CODES,
@@ -30,8 +31,7 @@ from cluster.protocol.messages.kinds import (
     SignerPart,
     Verdict,
 )
-from cluster.protocol.messages.signing import MAX_TOLD_SET, Report
-from cluster.protocol.messages.tags import Tags
+from cluster.protocol.messages.spending.signing import MAX_TOLD_SET, Report
 from cluster.protocol.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.protocol.records.past import transfer_of
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS

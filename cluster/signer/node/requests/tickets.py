@@ -13,9 +13,7 @@ from typing import TYPE_CHECKING
 from msgspec import structs
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, stored_message
-from cluster.protocol.messages.held import HeldParts, HeldReply, HeldRequest
 from cluster.protocol.messages.kinds import (
     NO_ID,
     ApproverReply,
@@ -28,8 +26,10 @@ from cluster.protocol.messages.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.messages.spending.closing import REFUSED_BY_OTHERS, WITHDRAWN
+from cluster.protocol.messages.spending.held import HeldParts, HeldReply, HeldRequest
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
+from cluster.protocol.records.channel.channel_payments import PaymentBooked
 from cluster.protocol.records.held import SessionRecord
 from cluster.protocol.records.journal import (
     AnswerRecord,
@@ -51,9 +51,9 @@ from cluster.protocol.records.past import (
     transfer_mark,
     transfer_of,
 )
-from cluster.protocol.records.payees_paid import PayeesPaid
-from cluster.protocol.records.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
+from cluster.protocol.records.signer.payees_paid import PayeesPaid
+from cluster.protocol.records.signer.precedents import ApprovalRecord, KeptReplyRecord, RefusalRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.tags import TagsSigned
 from cluster.protocol.requests.bad_request import BadRequest

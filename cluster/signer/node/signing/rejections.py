@@ -11,8 +11,8 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.rejections import Rejected
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.rejections import Rejected
 from cluster.protocol.records.rejections import RejectionLifted, RejectionRecord
 from cluster.protocol.requests.precedents import payees_of
 from cluster.protocol.roster.roster import Roster

@@ -9,7 +9,6 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.activity import Activity, ActivityEntry
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -24,6 +23,7 @@ from cluster.protocol.messages.kinds import (
     Propose,
     SignedMessage,
 )
+from cluster.protocol.messages.spending.activity import Activity, ActivityEntry
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.precedents import coins_in
 from cluster.protocol.roster.roster import Roster

@@ -16,7 +16,8 @@ from itertools import pairwise
 
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, open_inner
-from cluster.protocol.messages.drills import (
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.spending.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -25,9 +26,8 @@ from cluster.protocol.messages.drills import (
     DrillPsigs,
     DrillRequest,
 )
-from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.records.drills import DrillPassed, DrillSigned
 from cluster.protocol.records.log import Body
+from cluster.protocol.records.signer.drills import DrillPassed, DrillSigned
 from cluster.protocol.requests.approvals import NONCE_LIFE_MS
 from cluster.protocol.requests.drills import (
     DRILL_LIFE_MS,

@@ -10,7 +10,7 @@ from cluster.protocol.board.moves import is_moved, markers
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet

@@ -16,7 +16,7 @@ from assent._device.phone.checks import hosted_page, this_machine
 from assent.cli.commands import run
 from assent.cli.joining import phone_options, phone_questions, phone_setup
 from cluster.io.storage.datadir import DataDir
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.settings.gateway_config import GatewayConfig
 
 HOME = "home.localhost"
 

@@ -12,14 +12,15 @@ from worlds.ports import free_port
 from assent._device.joining.owner import Invite
 from assent._device.phone.link import code_of
 from assent._device.system_services import installing
-from assent.cli import phones, rescue
-from assent.cli.call import Call
 from assent.cli.commands import run
+from assent.cli.common.call import Call
+from assent.cli.common.output import Output
+from assent.cli.device import phones
+from assent.cli.emergency import rescue
+from assent.cli.emergency.rescue_phones import phone_access
 from assent.cli.joining import app_questions, phone_choice, phone_questions
 from assent.cli.joining.phone_options import PhoneOptions
 from assent.cli.joining.screen import invite_lines
-from assent.cli.output import Output
-from assent.cli.rescue_phones import phone_access
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.features.pairing.protocol.gateway import GatewayLink, pin_of
 from cluster.features.pairing.protocol.invitation import Invitation
@@ -27,9 +28,9 @@ from cluster.features.phone.gateway.app_key import store_pin
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport import own_address
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_gateway
-from cluster.process.gateway_config import APP_PORT, AppGateway, GatewayConfig, app_gateway_at
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_gateway
+from cluster.process.settings.gateway_config import APP_PORT, AppGateway, GatewayConfig, app_gateway_at
 from cluster.protocol.wallets.backup_paper import qr_text
 
 pytestmark = pytest.mark.usefixtures("page")

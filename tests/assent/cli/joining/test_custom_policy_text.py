@@ -11,9 +11,9 @@ import click
 import pytest
 
 from assent._device.joining.owner import PlanReview
+from assent.cli.common.output import Output
 from assent.cli.joining.screen import MARK
 from assent.cli.joining.terminal_owner import TerminalOwner
-from assent.cli.output import Output
 from cluster.io.settings.payees import with_payee
 
 ADDRESS = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"

@@ -36,7 +36,7 @@ from cluster.features.pairing.protocol.pairing import SUSPICIOUS_OPENINGS
 from cluster.features.pairing.protocol.participant import PairingOver
 from cluster.io.storage.datadir import DataDir
 from cluster.io.transport.pairing import PairingListener
-from cluster.process.config import read_config
+from cluster.process.settings.config import read_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.release import RELEASE

@@ -19,18 +19,18 @@ from assent._device.phone.checks import this_machine
 from assent._device.phone.checks.running import run_checks
 from assent._device.phone.gateway import gateway_address
 from assent._device.phone.page_files import publish_page
-from assent.cli.call import Call
+from assent.cli.common.call import Call
+from assent.cli.common.output import Output
 from assent.cli.joining import phone_choice
 from assent.cli.joining.phone_options import PhoneOptions
 from assent.cli.joining.screen import invite_lines
-from assent.cli.output import Output
 from cluster.errors import StateError
 from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.phone.gateway.address import GatewayAddress
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import read_config
-from cluster.process.config_edit import store_gateway
+from cluster.process.settings.config import read_config
+from cluster.process.settings.config_edit import store_gateway
 from cluster.protocol.wallets.backup_paper import qr_text
 
 HOME = "home.localhost"

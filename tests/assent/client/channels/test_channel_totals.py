@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from worlds import channel_log
 
 from assent._client.channels.totals import totals_of
-from cluster.features.channels.host.means import Means
-from cluster.features.channels.host.status import _NO_COINS
+from cluster.features.channels.host.receiving.means import Means
+from cluster.features.channels.host.status.status import _NO_COINS
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.requests import HostedChannel, Status
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.clients.requests import HostedChannel, Status
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.log.queries import receivable_msat
 
 

@@ -29,8 +29,8 @@ from assent.cli.commands import run
 from chain.source import ChainFault
 from curve import SecretScalar, ecdsa_sign
 from taproot import Network, OutPoint, WalletPath, address_to_script, script_to_address
-from taproot.message_proofs import encode_signature
-from taproot.message_text import text_fault
+from taproot.messages.message_proofs import encode_signature
+from taproot.messages.message_text import text_fault
 
 PATHS = (WalletPath(0, 0), WalletPath(0, 1))
 FOREIGN = address_to_script(MINER, Network.REGTEST)

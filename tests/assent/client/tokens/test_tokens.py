@@ -24,10 +24,10 @@ from cluster.process.lending import LentKeys
 from cluster.process.party import Party, opened
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.client.tokens import Scope, TokenRevokedRecord
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.table import note
-from cluster.protocol.records.tokens import Scope, TokenRevokedRecord
 from cluster.protocol.requests.instructions import sign_instruction
 
 

@@ -29,8 +29,8 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
 from cluster.protocol.messages.codec import decode, encode, seal_message
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
-from cluster.protocol.messages.offline import Bundle
 from cluster.protocol.messages.release import RELEASE
+from cluster.protocol.messages.spending.offline import Bundle
 
 
 def unlock(datadir):

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from assent._device.airgap.confirmation import AddressCheck, AmountCheck, NumberCheck, checks_for
-from assent.cli.terminal import btc_and_sat
+from assent.cli.common.terminal import btc_and_sat
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.payee_facts import PayeeStatus
+from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.payees.shown import KnownPayee, Payment
 from cluster.protocol.requests.subject import request_number
 from taproot import SpendOutput

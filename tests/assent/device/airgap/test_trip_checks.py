@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from assent._client.airgap.bundles import ExportedBundle
 from assent._device.airgap import trip_checks
-from cluster.admin.pending import Approvals, InvoicePaid, RequestShown
+from cluster.admin.control.pending import Approvals, InvoicePaid, RequestShown
 from cluster.errors import ClusterError, Waiting
 from cluster.protocol.requests.still_needed import Act, StillNeeded
-from policy.judging.channel_tags import FROZEN
+from policy.judging.lightning.channel_tags import FROZEN
 
 LATE_MS = 2**43
 REQUEST = RequestShown(

@@ -12,9 +12,9 @@ from assent._device.members import phone_move
 from assent._device.members.phone_move import old_share_warnings, policy_for_move
 from assent._device.members.starting_policies import PolicySource
 from assent._device.policies.ready import built_in_policy_texts
-from cluster.admin.member_reviews import ChangeReview
-from cluster.admin.node_changes import node_change
-from cluster.admin.requests import GetBackup
+from cluster.admin.control.requests import GetBackup
+from cluster.admin.members.member_reviews import ChangeReview
+from cluster.admin.members.node_changes import node_change
 from cluster.features.pairing.newcomer_policies import Knowledge, compared_at, with_compared_policies
 from cluster.features.pairing.protocol.admission.policies import policies_digest
 from cluster.features.pairing.protocol.tiers import Tiers

@@ -10,7 +10,7 @@ from worlds.nodes import OPEN, NodeWorld
 from assent._device.members import starting_policies
 from assent._device.members.sent_policies import profile_in
 from assent._device.members.starting_policies import PolicySource
-from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.channels.signer.setup.policy import first_channel_texts
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.records.log import NO_WALLET

@@ -10,10 +10,10 @@ from worlds.noting import HOME, PHONE, SIGNER, NotingWorld
 from assent._device.monitoring.missing_nodes import missing_nodes
 from assent._device.monitoring.process_samples import process_samples
 from assent._device.monitoring.readings import Reading, Role
-from cluster.admin.requests import GetBackup, GetStatus
+from cluster.admin.control.requests import GetBackup, GetStatus
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.protocol.messages.device_notes import Device
+from cluster.protocol.messages.changes.device_notes import Device
 
 MINUTE_MS = 60_000
 

@@ -11,8 +11,8 @@ from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, SupplierWorld, address
 
 from assent.cli.node_log.text import entry_lines
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Freeze, Thaw

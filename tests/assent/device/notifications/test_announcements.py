@@ -22,15 +22,15 @@ from assent._client.settings.service_config import read_service_config, service_
 from assent._device.notifications import notifier, outbox, settings
 from assent._device.notifications.presence import notify_file, state_file
 from assent._device.notifications.state import Told, read_state
-from cluster.admin import news
-from cluster.admin.news_requests import GetNews
+from cluster.admin.control.news_requests import GetNews
+from cluster.admin.status import news
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
+from cluster.process.settings.config import Config, write_config
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.sources import UnrequestedSpend
+from cluster.protocol.records.signer.sources import UnrequestedSpend
 from cluster.protocol.records.table import note
 from cluster.signer.judge.judgement import Judgement
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw

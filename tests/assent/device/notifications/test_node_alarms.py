@@ -17,7 +17,7 @@ from assent._device.notifications.conditions import Lasting
 from assent._device.notifications.deaths import Death
 from assent._device.notifications.findings import conditions_of, witnesses_of
 from assent._device.notifications.state import Announced
-from cluster.admin.status_replies import Alarm, Heads, NodeStatus, PeerShown
+from cluster.admin.control.status_replies import Alarm, Heads, NodeStatus, PeerShown
 
 HERE = SimpleNamespace(network="regtest")
 AWAY = {"first": "connecting"}

@@ -19,7 +19,7 @@ from assent._device.notifications.settings import NotifyingDevice, destinations_
 from assent.cli.commands import run
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
+from cluster.process.settings.config import Config, write_config
 
 
 def made(datadir, role="node"):

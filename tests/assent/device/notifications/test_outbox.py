@@ -18,7 +18,7 @@ from assent._device.notifications.outbox import Outbox
 from assent._device.notifications.state import MAX_WAITING, Announced, Message
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
+from cluster.process.settings.config import Config, write_config
 
 MINUTE_MS = 60_000
 

@@ -20,15 +20,15 @@ from assent._device.monitoring import health, metrics_text
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.coordinator_handler import CoordinatorHandler
-from cluster.admin.evidence import EvidenceHandler
 from cluster.admin.node_handler import NodeHandler
+from cluster.admin.status.evidence import EvidenceHandler
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.protocol.evidence.file import write_evidence
 from cluster.protocol.evidence.oracles import OracleEvidence
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.oracles.attestations import Attestation, attest
-from cluster.protocol.records.oracles import OracleConflict
+from cluster.protocol.records.signer.oracles import OracleConflict
 
 MINUTE_MS = 60_000
 CLAIM = Attestation(b"\x01" * 32, 7, b"\x02" * 32, bytes(32), 1_000)

@@ -12,8 +12,8 @@ from assent._device.members.node_changes import Cluster, _writer_beside
 from assent._device.members.reviewing import Review, dropped_client
 from assent._device.members.voters import NodeVoter
 from assent._device.renewal.client_plan import plan_seed
+from assent.cli.common.output import Output
 from assent.cli.member.screens import show_review
-from assent.cli.output import Output
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import Edits
 

@@ -53,13 +53,13 @@ from cluster.process.party import opened, own_identity_beside, unseal_seed
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
+from cluster.protocol.records.client.own import LabelRecord
+from cluster.protocol.records.client.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.client.tokens import Scope
+from cluster.protocol.records.client.writers import FormerStore
 from cluster.protocol.records.journal import AddressRecord
 from cluster.protocol.records.log import NO_WALLET, Record
-from cluster.protocol.records.own import LabelRecord
-from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
 from cluster.protocol.records.table import read
-from cluster.protocol.records.tokens import Scope
-from cluster.protocol.records.writers import FormerStore
 
 NEXT = seed_of("new0").beside("client")
 OLD, NEW = seed_of("client").keys("regtest"), NEXT.keys("regtest")

@@ -37,20 +37,20 @@ from cluster.io.state_store.config import DirectoryLocation
 from cluster.io.storage.archive import Archive
 from cluster.io.storage.datadir import DataDir
 from cluster.main.loading_node import node_of, policy_judge
-from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened, unseal_seed
+from cluster.process.settings.config import read_config
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.predecessors import earlier_keys
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.holds import HoldBody, HoldKind
-from cluster.protocol.records.heads import QuarantineRecord
-from cluster.protocol.records.holds import HoldRestored
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.holds import HoldBody, HoldKind
+from cluster.protocol.records.client.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.client.tokens import Scope
 from cluster.protocol.records.journal import FrozenRecord, GrantRecord
 from cluster.protocol.records.members import Suspended
-from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.signer.heads import QuarantineRecord
+from cluster.protocol.records.signer.holds import HoldRestored
 from cluster.protocol.records.table import note, read
-from cluster.protocol.records.tokens import Scope
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from taproot import OFFER
 

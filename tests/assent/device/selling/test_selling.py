@@ -15,10 +15,10 @@ from assent._device.joining.start import WalletOptions
 from assent._device.selling import finish
 from assent._device.selling.finish import _attended_signer, approve_channel_wallet
 from assent._device.selling.plan import channel_charter, fills_only, receiver_name
-from assent.cli import selling
-from assent.cli.call import Call, PassphraseSource
+from assent.cli.common.call import Call, PassphraseSource
+from assent.cli.common.output import Output
+from assent.cli.device import selling
 from assent.cli.joining.selling_summary import selling_lines
-from assent.cli.output import Output
 from assent.node import Node
 from cluster.errors import Misbehaviour, Refused, StateError, UsageError, WrongPassphrase
 from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys

@@ -7,7 +7,7 @@ from worlds.refusals import refuses
 from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
-from cluster.protocol.messages.offline import Reserve
+from cluster.protocol.messages.spending.offline import Reserve
 
 
 @pytest.fixture

@@ -21,11 +21,11 @@ from worlds.wrong_clocks import WrongClocks
 from assent._device.auditing.audit import load_record_log, load_transcript
 from assent.cli.commands import run
 from cluster.devices.client_views import SigningView
+from cluster.features.audit.budgets.spending import every_budget
 from cluster.features.audit.messages import Messages
 from cluster.features.audit.record_logs import ChainFile, Entry, RecordLog
 from cluster.features.audit.report import Result
 from cluster.features.audit.run import Run, SpokenFile
-from cluster.features.audit.spending import every_budget
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.codec import (
     BadMessage,
@@ -36,7 +36,6 @@ from cluster.protocol.messages.codec import (
     open_message,
     seal_message,
 )
-from cluster.protocol.messages.drills import DrillNonces, DrillOrder
 from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -46,10 +45,11 @@ from cluster.protocol.messages.kinds import (
     OrderEntry,
     SignedMessage,
 )
+from cluster.protocol.messages.spending.drills import DrillNonces, DrillOrder
 from cluster.protocol.messages.transcripts import Frame, frame_bytes, read_transcript
-from cluster.protocol.records.drills import DrillSigned
 from cluster.protocol.records.journal import AnswerRecord, RosterRecord
 from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.protocol.records.signer.drills import DrillSigned
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.drills import challenge, round_id
 from cluster.protocol.roster.roster import Roster

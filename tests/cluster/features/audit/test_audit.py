@@ -17,7 +17,7 @@ from worlds.tampering import TAMPERED
 
 from assent.cli.commands import run
 from cluster.features.audit import Run
-from cluster.features.audit.budget_model import Spend, at_most, part_of, places
+from cluster.features.audit.budgets.budget_model import Spend, at_most, part_of, places
 from cluster.io.settings.files import profile_of_text
 from cluster.io.storage.reading import read_chain
 from cluster.io.storage.schema import APPLICATION_ID

@@ -14,8 +14,6 @@ from worlds.message_proofs import approve_proof, request_proof
 from worlds.suppliers import OTHER
 
 from cluster.features.audit import Report
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
-from cluster.protocol.records.heads import LineageRecord
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ApproverReplyRecord,
@@ -23,6 +21,8 @@ from cluster.protocol.records.journal import (
     RosterRecord,
     SignedRecord,
 )
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
+from cluster.protocol.records.signer.heads import LineageRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.node.policies.payees import payee_rule
 

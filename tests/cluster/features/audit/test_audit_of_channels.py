@@ -19,13 +19,13 @@ from worlds.tampering import changed, without
 
 from cluster.features.audit.channels import rule
 from cluster.features.channels.host.records import Proposed, Stored
-from cluster.features.channels.signer.claiming import Kept
+from cluster.features.channels.signer.chain.claiming import Kept
 from cluster.io.storage.store import Store
 from cluster.protocol.messages.codec import encode as encode_message
-from cluster.protocol.records.channel_events import EventRecords
-from cluster.protocol.records.channel_payloads import PreimageOpened, record_of
-from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded
-from cluster.protocol.records.channels import (
+from cluster.protocol.records.channel.channel_events import EventRecords
+from cluster.protocol.records.channel.channel_payloads import PreimageOpened, record_of
+from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channel.channels import (
     ChannelEntryRecord,
     ChannelHostRecord,
     ChannelsBack,

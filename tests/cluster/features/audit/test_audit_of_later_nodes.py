@@ -11,7 +11,6 @@ from worlds.nodes import OPEN, started
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import is_share_link, wrapped
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.members import (
     LinkRecord,
     NodeJoined,
@@ -19,6 +18,7 @@ from cluster.protocol.records.members import (
     ShareDealt,
     StatementRecord,
 )
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.drills import copy_digest
 from frost.reshare import make_link

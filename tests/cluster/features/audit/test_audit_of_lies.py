@@ -21,10 +21,9 @@ from worlds.suppliers import COOLDOWN_MS, OTHER, PEOPLE
 from cluster.features.audit import Report, Unreadable
 from cluster.features.audit.report import CHECK_COPIES, UNVERIFIED_WALLET
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import header_of, open_inner, seal_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.clocks import HourRecord, RecoveredRecord
 from cluster.protocol.records.journal import (
     ApproverReplyRecord,
     FinalRecord,
@@ -35,6 +34,7 @@ from cluster.protocol.records.journal import (
 )
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.members import Suspended
+from cluster.protocol.records.signer.clocks import HourRecord, RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.judge import policy_judge
 from cluster.signer.judge.policy_judge import PolicyJudge

@@ -20,9 +20,9 @@ from cluster.io.storage.reading import read_chain
 from cluster.protocol.messages.codec import MessageSigner, header_of, open_message, seal_message
 from cluster.protocol.messages.kinds import Final, Kind, NodeStatus, SignedMessage, Status
 from cluster.protocol.messages.transcripts import Frame, frame_bytes, read_transcript
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.journal import FinalRecord, RequestRecord
 from cluster.protocol.records.log import Record
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.table import note, read
 
 COORD = TestIdentity("coord")

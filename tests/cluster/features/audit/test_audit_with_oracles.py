@@ -6,7 +6,7 @@ from worlds.air_gapped_oracles import SIGNER, SafeOracleWorld
 from worlds.audited_worlds import audit_of, blamed
 from worlds.spends import STRANGER
 
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.records.table import note, read
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

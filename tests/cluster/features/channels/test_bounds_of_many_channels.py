@@ -10,9 +10,9 @@ from worlds.nested import fresh
 from cluster.features.channels.host.peers import MAX_STRANGERS
 from cluster.features.channels.process import peer_dialer, scan
 from cluster.features.channels.process.peer_links import MAX_HANDSHAKES, PeerLinks
-from cluster.features.channels.protocol.exchange import MAX_OPENINGS, MAX_PREIMAGES, Summary
+from cluster.features.channels.protocol.members.exchange import MAX_OPENINGS, MAX_PREIMAGES, Summary
 from cluster.features.channels.protocol.reports import Report
-from cluster.features.channels.signer.summaries import TURN_MS, Summaries
+from cluster.features.channels.signer.fellowship.summaries import TURN_MS, Summaries
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.sightings import MAX_WITNESS_ITEMS, Closing, Second, Taken, Trace, Watch
 from lightning.values import MAX_CHANNELS, MAX_HTLCS

@@ -6,11 +6,16 @@ import json
 import pytest
 from worlds.channel_log import World, tag_of
 
-from cluster.features.channels.host import next_entry
+from cluster.features.channels.host.log import next_entry
 from cluster.features.channels.protocol import fair_shares
-from cluster.features.channels.protocol.exchange import MAX_OPENINGS, MAX_PREIMAGES, MAX_TXIDS, Summary
 from cluster.features.channels.protocol.fair_shares import claims_to_report, in_turn
-from cluster.features.channels.protocol.hosts import MAX_NOTES
+from cluster.features.channels.protocol.members.exchange import (
+    MAX_OPENINGS,
+    MAX_PREIMAGES,
+    MAX_TXIDS,
+    Summary,
+)
+from cluster.features.channels.protocol.members.hosts import MAX_NOTES
 from cluster.features.channels.protocol.reports import Relay, Report
 from cluster.features.channels.signer.fellows import MAX_PAYLOAD_BYTES
 from cluster.protocol.messages.types import SignedMessage

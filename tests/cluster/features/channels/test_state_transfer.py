@@ -10,10 +10,10 @@ from worlds.full_wallet import FullWallet
 
 from assent._client.channels import fetching, listing
 from cluster.errors import ClusterError
-from cluster.features.channels.protocol import transfer
-from cluster.features.channels.protocol.pieces import AskPieces, Pieces, notice_of
-from cluster.features.channels.protocol.requests import Request, Status
-from cluster.features.channels.protocol.transfer import (
+from cluster.features.channels.protocol.clients.requests import Request, Status
+from cluster.features.channels.protocol.members import transfer
+from cluster.features.channels.protocol.members.pieces import AskPieces, Pieces, notice_of
+from cluster.features.channels.protocol.members.transfer import (
     KEEP_MS,
     MAX_KEPT,
     REPEAT_MS,

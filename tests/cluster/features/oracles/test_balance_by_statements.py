@@ -14,8 +14,8 @@ from worlds.spends import STRANGER
 from bench.blocks import transaction
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.messages.oracles import CoinsAnswer, CoinStatement
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.oracles.freshness import tip_fault
 from cluster.protocol.oracles.statements import agreement
 from cluster.signer.judge.chain_report import ChainReport, WalletOnChain, facts_for

@@ -16,7 +16,7 @@ from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.protocol.messages.oracles import CoinsQuery
 from cluster.protocol.oracles.freshness import tip_fault
 from cluster.protocol.oracles.statements import sign_statement
-from cluster.protocol.records.sources import ChainFactsRecord
+from cluster.protocol.records.signer.sources import ChainFactsRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import read_once
 from cluster.signer.node.owner_commands import Answer

@@ -18,7 +18,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import NodeBackend
 from cluster.io.walletdb.backends import connect_backends
 from cluster.process import chain_watch
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from taproot import WalletPath
 
 pytestmark = pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")

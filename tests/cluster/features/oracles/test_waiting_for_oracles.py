@@ -7,9 +7,9 @@ from assent._client.signing.events import ApprovalAwaited, NodeDelays, RemedyKno
 from assent._client.signing.verdict_words import decided
 from assent._client.signing.verdicts import Verdicts, has_judged
 from assent.cli.request_rows import status_rows
-from cluster.admin.draft_facts import needs_of
-from cluster.admin.policy_tools import _verdict
-from cluster.admin.request_shown import request_shown
+from cluster.admin.policy.policy_tools import _verdict
+from cluster.admin.signing.draft_facts import needs_of
+from cluster.admin.signing.request_shown import request_shown
 from cluster.protocol.messages.kinds import Decision
 from cluster.signer.judge.history import history_of
 from policy.judging import tags

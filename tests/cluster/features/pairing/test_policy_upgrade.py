@@ -28,7 +28,7 @@ from cluster.io.settings.named_amounts import named_amounts, typed_parts
 from cluster.io.settings.payees import with_payee
 from cluster.io.settings.policy_merge import tiers_of
 from cluster.io.settings.policy_text import read_values, write_values
-from cluster.protocol.messages.device_notes import DeviceNote
+from cluster.protocol.messages.changes.device_notes import DeviceNote
 from cluster.protocol.roster.public_part import roster_of
 from cluster.signer.judge.noted_policy import noted_policy
 

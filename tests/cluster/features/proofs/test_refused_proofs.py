@@ -21,8 +21,8 @@ from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.messages.codec import MessageSigner, stored_message
 from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Propose, Request
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.proof_requests import MAGIC, write_claim
+from cluster.protocol.requests.service.draft_checks import read_draft
 from cluster.protocol.requests.subject import describe, read_once
 from cluster.signer.node.owner_commands import Answer, Freeze, NothingToAnswer, Thaw
 from cluster.signer.node.requests.ticket import State

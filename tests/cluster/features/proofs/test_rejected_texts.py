@@ -10,10 +10,10 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.proof_texts import part
 from worlds.spends import STRANGER, payment
 
-from cluster.admin.answered import Answered
-from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
-from cluster.admin.request_shown import request_shown
-from cluster.protocol.messages.offline import Outcome
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.precedent_lines import precedents_at_approver, precedents_at_node
+from cluster.admin.signing.request_shown import request_shown
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.requests import precedents
 
 PEOPLE = dict.fromkeys(("ann", "bob", "cy"), ("treasurer",))

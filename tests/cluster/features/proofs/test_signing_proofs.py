@@ -12,7 +12,7 @@ from worlds.outside import Outsiderly
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import payment
 
-from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+from cluster.admin.status.evidence import EvidenceHandler, WalletWithBackup
 from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.oracles.signer.part import oracles_of
 from cluster.features.phone.device.vault import AskingJudge
@@ -32,7 +32,7 @@ from cluster.signer.judge.judgement import OwnerReply, Replies
 from cluster.signer.peers.heads import ROLLBACK
 from policy.judging.judge import judge as policy_judge
 from taproot import Claim, WalletPath
-from taproot.message_proofs import verify_message
+from taproot.messages.message_proofs import verify_message
 
 TREASURERS = {"ann": ("treasurer",), "bob": ("treasurer",)}
 BY_TREASURERS = FRIENDS + "proofs: {people: {treasurer: 2}}\n"
@@ -198,7 +198,7 @@ def test_open_proofs_leave_the_quota_of_payments_alone(limit):
 
 
 def test_open_proofs_leave_the_coordinators_room_for_payments(monkeypatch):
-    monkeypatch.setattr("cluster.coordinator.jobs.MAX_OPEN", 2)
+    monkeypatch.setattr("cluster.coordinator.signing.jobs.MAX_OPEN", 2)
     world = PolicedWorld(FRIENDS)
     wallet = world.make_wallet()
     for number in range(2):

@@ -16,10 +16,15 @@ from cluster.io.settings.amount_edits import PartsDiffer, parts_between, with_pa
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.named_amounts import named_amounts, read_pairs, typed_parts
 from cluster.io.settings.policy_parts import parts_of
-from cluster.protocol.messages.changed_parts import ChangedPart, PartRow
-from cluster.protocol.requests.amount_changes import WalletShape, amount_changes, amount_warnings, check_parts
-from cluster.protocol.requests.part_amounts import amounts_in, unit_at
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.messages.changes.changed_parts import ChangedPart, PartRow
+from cluster.protocol.requests.changes.amount_changes import (
+    WalletShape,
+    amount_changes,
+    amount_warnings,
+    check_parts,
+)
+from cluster.protocol.requests.changes.part_amounts import amounts_in, unit_at
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from policy.comparing.diff import Direction, compare
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import node_part

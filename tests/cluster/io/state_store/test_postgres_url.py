@@ -12,7 +12,7 @@ from assent._device.recover.from_store import store_location
 from cluster.errors import ConfigError, UsageError
 from cluster.io.state_store.config import PostgresLocation, write_store_location
 from cluster.io.state_store.postgres_errors import StatementFailed, connect_error
-from cluster.process.config import parse_config
+from cluster.process.settings.config import parse_config
 from cluster.process.state_mirror import where_of
 
 NODE = "version: 1\nrole: node\nname: home\nnetwork: regtest\n"

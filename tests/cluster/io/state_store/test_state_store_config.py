@@ -15,7 +15,7 @@ from cluster.io.state_store import DirectoryStore
 from cluster.io.state_store.config import DirectoryLocation, StoreLocation, VssLocation
 from cluster.io.state_store.vss import VssStore
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config, read_config, write_config
+from cluster.process.settings.config import Config, read_config, write_config
 from cluster.process.state_mirror import open_store
 from cluster.protocol.keys.seed import Seed
 

@@ -15,7 +15,7 @@ from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.process.committing import CommitPipeline
-from cluster.process.config import Config, read_config, write_config
+from cluster.process.settings.config import Config, read_config, write_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.records.log import NO_ANCHOR, Anchored, Head
 from cluster.signer.node.owner_commands import QuarantineEnded

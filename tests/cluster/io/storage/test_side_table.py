@@ -24,7 +24,7 @@ from cluster.io.storage.reading import read_chain
 from cluster.io.storage.store import Store
 from cluster.process.idle import verify_rest
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.channels import ChannelEntryRecord
+from cluster.protocol.records.channel.channels import ChannelEntryRecord
 from cluster.protocol.records.deletions import Gaps
 from cluster.protocol.records.log import Deleted, Record
 from cluster.protocol.records.snapshots import HistoryDeleted, packed

@@ -18,7 +18,7 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from assent.cli.commands import _assent, run
-from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+from cluster.admin.status.evidence import EvidenceHandler, WalletWithBackup
 from cluster.devices.client_views import SigningView
 from cluster.protocol.evidence.file import EvidenceError, read_evidence, write_evidence
 from cluster.protocol.evidence.proof import FORKED, Evidence, NotProven, prove

@@ -35,7 +35,7 @@ from cluster.protocol.members.statements import (
     statement_id,
 )
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.roster.file import write_roster_file
 from frost.reshare import make_link

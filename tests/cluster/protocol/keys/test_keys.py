@@ -11,7 +11,7 @@ from mnemonic import Mnemonic
 from nacl.signing import VerifyKey
 from zmq.utils import z85
 
-from assent.cli.output import words_table
+from assent.cli.common.output import words_table
 from cluster.errors import UsageError
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.keys.seed_phrase import SeedWordsError

@@ -8,7 +8,7 @@ from worlds.backlog import BacklogWorld
 from worlds.members import MemberWorld
 from worlds.suppliers import Proposing
 
-from cluster.coordinator.send_queues import SendQueues, Traffic
+from cluster.coordinator.signing.send_queues import SendQueues, Traffic
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.drills import copy_digest

@@ -16,7 +16,7 @@ from worlds.world import World
 from cluster.protocol.members.history import History, id_of
 from cluster.protocol.members.lanes import is_first_client, is_reserve, kept_lane, newcomer_lane, own_lane
 from cluster.protocol.members.statements import Edits, Member, NewNode, NodeEdits, Proposal, Signatures
-from cluster.protocol.messages.members import Link
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.roster.roster import PAIRED_VERSION, ROSTER_VERSION, ClientEntry
 from cluster.protocol.wallets.lanes import Lane
 from curve import tagged_hash

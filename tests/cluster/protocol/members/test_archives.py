@@ -19,13 +19,13 @@ from assent._device.directory.roster import device_history
 from assent._device.recover.events import CompanionRemoved, EpochRestored
 from assent._device.recover.from_store import store_location
 from assent.cli.commands import run
-from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
-from cluster.devices.activity import read_activity
+from cluster.admin.status.evidence import EvidenceHandler, WalletWithBackup
+from cluster.devices.queries.activity import read_activity
 from cluster.errors import ClusterError
 from cluster.features.audit import Run, audit
 from cluster.features.pairing.protocol.admission.plan import Pending, Plan
 from cluster.features.phone.device.backup import Papers, packed, read_parcel, unpacked
-from cluster.features.phone.device.recovering import again, papers_of
+from cluster.features.phone.device.joining.recovering import again, papers_of
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.writing import Writer
@@ -40,10 +40,10 @@ from cluster.protocol.members.exchange import accept, everything
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT, LINK, Edits, Member, Proposal
-from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.changes.members import MAX_LINKS, Link
 from cluster.protocol.messages.codec import MessageSigner, encode, open_inner
 from cluster.protocol.messages.kinds import Final, Kind, PartialSignatures
-from cluster.protocol.messages.members import MAX_LINKS, Link
+from cluster.protocol.messages.spending.activity import ActivityEntry
 from cluster.protocol.records.journal import ComplaintRecord, RequestRecord
 from cluster.protocol.records.members import LinkRecord, Suspended
 from cluster.protocol.records.table import note, read

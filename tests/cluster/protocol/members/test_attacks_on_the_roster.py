@@ -12,9 +12,9 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.members.exchange import is_countdown
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import MAX_SERIAL, Answer, Edits, statement_id
+from cluster.protocol.messages.changes.members import WalletProof
 from cluster.protocol.messages.codec import encode, stored_message
 from cluster.protocol.messages.kinds import KINDS, Decision, Kind, SignedMessage
-from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import RosterError
 from cluster.signer.node import owner_commands

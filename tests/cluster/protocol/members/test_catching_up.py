@@ -5,7 +5,7 @@ from worlds.members import MemberWorld
 from worlds.policed import FRIENDS
 
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import NothingToAnswer, QuarantineEnded
 

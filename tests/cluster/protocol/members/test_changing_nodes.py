@@ -8,7 +8,7 @@ from worlds.nodes import OPEN, started
 from worlds.twins import unlike
 
 from assent._device.members.reviewing import own_fingerprint
-from cluster.admin.node_changes import node_change
+from cluster.admin.members.node_changes import node_change
 from cluster.features.pairing.protocol.admission.plan import Plan
 from cluster.protocol.members.describing import fingerprint
 from cluster.protocol.members.nodes import Exit

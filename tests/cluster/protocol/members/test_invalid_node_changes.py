@@ -10,8 +10,8 @@ from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.proposing import propose
 from cluster.protocol.members.statements import MAX_RESHARED, Edits, NodeEdits, Resharing, proposal_of
 from cluster.protocol.members.targets import MAX_NUMBER_STEP
+from cluster.protocol.messages.changes.members import MAX_STATEMENT_BYTES
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import MAX_STATEMENT_BYTES
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.origin import origin_of
 

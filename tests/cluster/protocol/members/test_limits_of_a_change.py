@@ -7,16 +7,16 @@ from worlds.forging import Forger
 from worlds.members import DAY_MS, MemberWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.admin.member_files import roster_store_copy, roster_store_of
+from cluster.admin.members.member_files import roster_store_copy, roster_store_of
 from cluster.protocol.members import history as histories
 from cluster.protocol.members import quorum
 from cluster.protocol.members.copies import copied_links, verified_history
 from cluster.protocol.members.exchange import Offer, accept, catalogue, everything
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.members import WalletProof
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.records.journal import WalletRecord
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.requests.bad_request import NOT_A_MEMBER

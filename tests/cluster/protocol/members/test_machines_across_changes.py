@@ -11,7 +11,7 @@ from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
 from worlds.twins import unlike
 
-from cluster.admin.node_facts import wallet_of_node
+from cluster.admin.status.node_facts import wallet_of_node
 from cluster.protocol.members.dealing_statements import Certified
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import is_share_link

@@ -7,8 +7,8 @@ from worlds.nodes import OPEN, started
 
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.quorum import is_quorum, proof_of, quorum_of, suffices_with
+from cluster.protocol.messages.changes.members import WalletProof
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import WalletProof
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.charter import LeafPlan
 

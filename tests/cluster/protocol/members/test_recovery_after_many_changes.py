@@ -20,8 +20,8 @@ from cluster.protocol.members.quorum import majority
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.share_chain import wrapped
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT, LINK, NewNode, proposal_of
+from cluster.protocol.messages.changes.members import Link
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.members import Link
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.wallets.backup import Sharing, write_backup
 from cluster.protocol.wallets.backup_paper import qr_parts

@@ -7,13 +7,13 @@ from worlds.nodes import OPEN
 from worlds.twins import unlike
 
 from assent._client.books.signers import signer_names
-from cluster.devices.activity import read_activity
+from cluster.devices.queries.activity import read_activity
 from cluster.protocol.board.board import Board
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.members.nodes import Exit
-from cluster.protocol.messages.activity import ActivityEntry
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import Final, Kind
+from cluster.protocol.messages.spending.activity import ActivityEntry
 from cluster.protocol.requests.subject import request_number
 from cluster.protocol.wallets.scheme import Signer
 from cluster.signer.node.owner_commands import Answer

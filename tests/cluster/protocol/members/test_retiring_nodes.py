@@ -14,8 +14,8 @@ from worlds.suppliers import PEOPLE, Proposing, with_rule
 from worlds.wire import honest
 
 from assent._device.members.reviewing import suspendable
-from cluster.admin.precedent_lines import precedents_at_node
-from cluster.admin.requests import EndQuarantine
+from cluster.admin.control.requests import EndQuarantine
+from cluster.admin.signing.precedent_lines import precedents_at_node
 from cluster.coordinator.awaited import awaited
 from cluster.devices.taking import is_common
 from cluster.protocol.members.exchange import everything

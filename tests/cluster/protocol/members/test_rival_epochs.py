@@ -14,9 +14,9 @@ from worlds.wire import honest
 
 from assent._client.members.news import member_news
 from assent._device.monitoring.process_samples import _signer
-from cluster.admin.member_files import roster_store_copy, roster_store_of
-from cluster.admin.member_requests import AcknowledgeEpoch
-from cluster.admin.requests import GetStatus
+from cluster.admin.control.member_requests import AcknowledgeEpoch
+from cluster.admin.control.requests import GetStatus
+from cluster.admin.members.member_files import roster_store_copy, roster_store_of
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import statement_id

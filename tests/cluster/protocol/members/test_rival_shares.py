@@ -13,7 +13,7 @@ from cluster.protocol.members.dealing_statements import Declined
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import wrapped
 from cluster.protocol.members.statements import ACKNOWLEDGEMENT
-from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.roster.roster import RosterError
 from cluster.signer.node.members.dealing import Hold

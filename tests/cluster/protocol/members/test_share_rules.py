@@ -12,10 +12,10 @@ from cluster.protocol.members.lies import rival_acknowledgements
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.share_chain import MAX_LINKS_PER_TARGET, ShareChain, ShareEpoch
 from cluster.protocol.members.targets import first_target
-from cluster.protocol.messages.members import Link, NodeSignature, Statement
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.messages.changes.members import Link, NodeSignature, Statement
 from cluster.protocol.records.members import HoldersApproved, ShareCertified, ShareDealt
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.heads import QuarantineRecord
 from cluster.protocol.roster.roster import RosterError
 from cluster.protocol.wallets.origin import origin_of
 from cluster.signer.node.members.share_book import ShareBook

@@ -21,7 +21,7 @@ from cluster.protocol.members.dealing_statements import (
 from cluster.protocol.members.lies import false_copies
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.statements import statement_id
-from cluster.protocol.messages.members import NodeSignature, WalletProof
+from cluster.protocol.messages.changes.members import NodeSignature, WalletProof
 from cluster.protocol.roster.roster import RosterError
 from cluster.signer.node.members.dealing import Hold
 from cluster.signer.node.owner_commands import Freeze

@@ -10,7 +10,7 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 
 from cluster.errors import AuthenticationError
-from cluster.protocol.messages.board import BoardMessage, Round
+from cluster.protocol.messages.changes.board import BoardMessage, Round
 from cluster.protocol.messages.codec import MessageSigner, header_of
 from cluster.protocol.messages.kinds import (
     KINDS,
@@ -23,8 +23,12 @@ from cluster.protocol.messages.kinds import (
     StatusQuery,
 )
 from cluster.protocol.records.table import read
-from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request, write_phone_request
+from cluster.protocol.requests.service import wallet_payloads as payloads
+from cluster.protocol.requests.service.phone_requests import (
+    PhoneRequest,
+    read_phone_request,
+    write_phone_request,
+)
 from cluster.protocol.requests.subject import read_once
 
 

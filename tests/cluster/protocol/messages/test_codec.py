@@ -11,7 +11,7 @@ from msgspec import structs
 from worlds.damage import altered
 from worlds.world import TestIdentity, World
 
-from cluster.protocol.messages import signing
+from cluster.protocol.messages.changes.tags import MAX_EARLIER, MAX_TAGS, EarlierRequest, Tags
 from cluster.protocol.messages.codec import (
     SIGNATURE_DOMAIN,
     BadMessage,
@@ -53,8 +53,8 @@ from cluster.protocol.messages.kinds import (
     Status,
     Verdict,
 )
-from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
-from cluster.protocol.messages.tags import MAX_EARLIER, MAX_TAGS, EarlierRequest, Tags
+from cluster.protocol.messages.spending import signing
+from cluster.protocol.messages.spending.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.charter import Charter, CharterMember
 from policy.judging import tags as policy_tags
@@ -64,7 +64,7 @@ ALICE, BOB = TestIdentity("alice"), TestIdentity("bob")
 CLUSTER = b"\x05" * 32
 
 POLICY_TAGS = re.findall(
-    r'"(policy-[a-z-]+)"', "".join(map(Path.read_text, Path(policy_tags.__file__).parent.glob("*.py")))
+    r'"(policy-[a-z-]+)"', "".join(map(Path.read_text, Path(policy_tags.__file__).parent.rglob("*.py")))
 )
 _TIME, _FEW = signing.MAX_TOLD_SECONDS, signing.MAX_TOLD_COUNT
 LARGEST_FACTS = {

@@ -9,8 +9,13 @@ from worlds.waiting import PATIENCE_S
 from cluster.errors import PeerError
 from cluster.features.phone.gateway.address import GatewayAddress
 from cluster.features.phone.gateway.phones import Phones
+from cluster.protocol.messages.changes.freezes import (
+    FreezeReceipt,
+    FreezeRelay,
+    FreezeRequest,
+    RunningFreezes,
+)
 from cluster.protocol.messages.codec import MessageSigner, open_message
-from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest, RunningFreezes
 from cluster.protocol.messages.kinds import KINDS, Kind, SignedMessage
 
 

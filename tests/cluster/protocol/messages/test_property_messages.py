@@ -43,7 +43,7 @@ from cluster.protocol.messages.kinds import (
     Request,
     SignedMessage,
 )
-from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.protocol.requests.drills import copy_digest
 from cluster.protocol.requests.subject import read_once
 from cluster.protocol.roster.roster import digest

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.protocol.messages.payee_facts import OtherPayee, PayeeStatus, Recognition
+from cluster.protocol.messages.spending.payee_facts import OtherPayee, PayeeStatus, Recognition
 from cluster.protocol.payees.agreeing import agreed_by_two
 
 NEW = Recognition(PayeeStatus.NEW)

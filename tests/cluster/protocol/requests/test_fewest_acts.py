@@ -14,9 +14,9 @@ from assent._client.signing.verdicts import Verdicts, awaited_text
 from assent.cli.request_rows import approval_rows, status_rows
 from assent.events import Level
 from cluster.admin.dates import local_date
-from cluster.admin.request_details import approvals_at_approver, approvals_at_node
-from cluster.admin.request_shown import request_shown
-from cluster.protocol.messages.signing import NO_REPORT, Report, RoleCount
+from cluster.admin.signing.request_details import approvals_at_approver, approvals_at_node
+from cluster.admin.signing.request_shown import request_shown
+from cluster.protocol.messages.spending.signing import NO_REPORT, Report, RoleCount
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.signer.node.owner_commands import Answer
 

@@ -6,10 +6,10 @@ from worlds.company import DAY_MS, HEAD, TWO, Company
 from assent._client.signing.verdicts import Verdicts
 from assent.cli.money.payments import _verdict
 from assent.cli.request_rows import approval_rows
-from cluster.admin.answered import Answered
 from cluster.admin.dates import local_date
-from cluster.admin.request_details import approvals_at_approver, approvals_at_node
-from cluster.features.phone.device.person_views import ApproverViews
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.request_details import approvals_at_approver, approvals_at_node
+from cluster.features.phone.device.approver.person_views import ApproverViews
 from cluster.signer.node.owner_commands import Answer, Freeze, Thaw
 
 

@@ -20,8 +20,8 @@ from cluster.protocol.messages.kinds import NO_ID, Request, SignerPart
 from cluster.protocol.records.journal import FinalRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
-from cluster.protocol.requests.draft_checks import read_draft
 from cluster.protocol.requests.payment_orders import MAGIC, PaymentOrder, read_order, write_order
+from cluster.protocol.requests.service.draft_checks import read_draft
 from cluster.protocol.requests.subject import Signed, check_parts, describe, joined
 from cluster.protocol.wallets.charter import LeafPlan
 

@@ -6,8 +6,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from assent_migrations.note_names import split_names
-from cluster.protocol.messages.payee_facts import ClaimedName
-from cluster.protocol.messages.signing import MAX_PSBT_BYTES
+from cluster.protocol.messages.spending.payee_facts import ClaimedName
+from cluster.protocol.messages.spending.signing import MAX_PSBT_BYTES
 from cluster.protocol.requests.notes import RequestNote, fitted_names, names_fit, read_note, write_note
 
 PIECES = st.sampled_from(["|", " | ", "\\", " ", "\n", "0: ", "from: ", "…", "a", "é"])

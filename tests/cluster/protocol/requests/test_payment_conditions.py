@@ -7,23 +7,19 @@ from msgspec import msgpack
 from msgspec.structs import replace
 from worlds.first_device import PAYMENT
 
-from assent._client.payment_state.unrecorded import verdicts_in
+from assent._client.payment_state.database.unrecorded import verdicts_in
 from assent._client.payments.results import confirming
 from assent._client.payments.results.unkept import Unkept
 from assent._client.signing.verdicts import awaited_condition, awaited_text
 from assent.cli.money.payments import _attempt, _status
 from assent.phone.reports import shown_info
-from cluster.features.phone.device.payment_facts import payment_facts
+from cluster.features.phone.device.wallet.payment_facts import payment_facts
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.client.payment_terms import PaymentCondition, Status
 from cluster.protocol.records.journal import FrozenRecord
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.payment_terms import PaymentCondition, Status
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payment_results import (
-    AttemptInfo,
-    NodeVerdict,
-    PaymentInfo,
-)
+from cluster.protocol.requests.service.payment_results import AttemptInfo, NodeVerdict, PaymentInfo
 
 
 @pytest.mark.parametrize("condition", [*PaymentCondition, None])

@@ -12,9 +12,9 @@ from worlds.refusing import READY, Office
 from worlds.spends import STRANGER, payment
 
 from assent._client.signing.verdicts import Verdicts, awaited_text
-from cluster.admin.request_details import approvals_at_node
+from cluster.admin.signing.request_details import approvals_at_node
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.signing import Report, RoleCount, SignerWait
+from cluster.protocol.messages.spending.signing import Report, RoleCount, SignerWait
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
 from cluster.protocol.requests.still_needed import sentence
 from policy.quorum import Conditions

@@ -11,8 +11,8 @@ from cluster.admin.node_queries import NodeQueries
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.requests.received import checked_balance, checked_coin
-from cluster.protocol.requests.wallet_results import Balance, Utxo
+from cluster.protocol.requests.service.received import checked_balance, checked_coin
+from cluster.protocol.requests.service.wallet_results import Balance, Utxo
 from cluster.protocol.roster.roster import digest
 from cluster.protocol.wallets.charter import MAX_RECOVERY_LEAVES, LeafPlan
 from cluster.protocol.wallets.charter_summary import leaf_warning, lock_words

@@ -256,7 +256,7 @@ def test_a_coordinator_outlives_a_wallet_that_cannot_be_read(
 ) -> None:
     """Even without the earlier check, creating the wallet fails, and still fails after a restart."""
     world, charter, _ = wrong
-    for module in ("coordinator.keygens", "signer.node.wallets.wallet_proposals"):
+    for module in ("coordinator.wallets.keygens", "signer.node.wallets.wallet_proposals"):
         monkeypatch.setattr(f"cluster.{module}.check_named_wallets", lambda charter, known: None)
     view = world.propose(charter)
     subject = digest(encode(charter))

@@ -11,7 +11,7 @@ from worlds.policed import PolicedWorld
 from worlds.quorums import Quorums
 from worlds.spends import STRANGER, payment
 
-from cluster.features.channels.protocol.payment_orders import UNDECIDED
+from cluster.features.channels.protocol.members.payment_orders import UNDECIDED
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed

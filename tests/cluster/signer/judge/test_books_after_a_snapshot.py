@@ -9,10 +9,10 @@ from worlds.wire import Envelope
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.clocks import RecoveredRecord, SpendsMoved
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.protocol.records.signer.clocks import RecoveredRecord, SpendsMoved
 from cluster.protocol.records.table import note
 from cluster.signer.judge.books import Books
 

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.machine.step import Now
-from cluster.protocol.records.clocks import BootRecord
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.signer.clocks import BootRecord
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.policy_judge import PolicyJudge
 from policy.budget.clock import SLACK_MS, SPREAD_MS

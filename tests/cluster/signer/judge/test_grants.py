@@ -17,8 +17,8 @@ from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.messages.kinds import Decision, Kind
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.judge.grants import MAX_LIVE, GrantBody, Grants, id_of_grant, sign_grant
 from cluster.signer.node.owner_commands import ClockConfirmed, GrantGiven, NothingToAnswer

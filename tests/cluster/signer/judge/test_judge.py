@@ -16,17 +16,17 @@ from cluster.io.settings.files import profile_of_text, profile_of_texts
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.main.serving_node import serve_node
-from cluster.process.config import Config
 from cluster.process.party import Party
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID, Decision, Request, SignedMessage
-from cluster.protocol.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord
-from cluster.protocol.records.freezes import FreezeReceived
 from cluster.protocol.records.journal import PolicyRecord, SignedRecord
 from cluster.protocol.records.listed import MemoryLog
 from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.protocol.records.signer.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord
+from cluster.protocol.records.signer.freezes import FreezeReceived
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.subject import Subject, describe
 from cluster.signer.judge.frozen import Hold

@@ -7,8 +7,8 @@ from worlds.office import Office, at
 from worlds.policed import FRIENDS
 
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.messages.signing import RoleCount
-from cluster.protocol.records.shadows import ShadowDifference
+from cluster.protocol.messages.spending.signing import RoleCount
+from cluster.protocol.records.signer.shadows import ShadowDifference
 from cluster.protocol.records.table import read
 from cluster.signer.judge.shadow import SetShadow
 

@@ -6,8 +6,8 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.records.clocks import RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.signer.node.owner_commands import ClockConfirmed
 
 DAY_MS = 86_400_000

@@ -23,8 +23,8 @@ from cluster.protocol.requests.subject import Subject, describe
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer
 from curve import tagged_hash
-from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import NO_CHAIN
+from policy.judging.when.conditions import CONDITIONS
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Clause, Deny
 from policy.profile.setting import SETTINGS

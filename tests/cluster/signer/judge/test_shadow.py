@@ -10,7 +10,7 @@ from worlds.values import replace
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowRecord
+from cluster.protocol.records.signer.shadows import ShadowDifference, ShadowEnded, ShadowRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import NO_REPLIES

@@ -8,9 +8,9 @@ from worlds.changing import HOUR_MS, ChangingWorld
 from worlds.rejecting import hand
 from worlds.suppliers import COMPANY, SupplierWorld
 
-from cluster.admin.payee_views import shown_at_node
+from cluster.admin.policy.payee_views import shown_at_node
 from cluster.io.settings.payees import with_payee, without_payee
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Answer, PolicyProposed

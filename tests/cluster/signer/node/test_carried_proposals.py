@@ -4,7 +4,7 @@ import pytest
 from worlds.audited_worlds import audit_of, blamed
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, HOUR_MS, OTHER, SupplierWorld
 
-from cluster.admin.endings import ended_by_amounts, ended_by_policy, ended_by_removal
+from cluster.admin.policy.endings import ended_by_amounts, ended_by_policy, ended_by_removal
 from cluster.io.settings.payees import with_payee, without_payee
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note

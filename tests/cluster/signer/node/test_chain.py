@@ -18,7 +18,7 @@ from cluster.protocol.messages.codec import encode, header_of
 from cluster.protocol.messages.kinds import Decision, Kind
 from cluster.protocol.records.journal import RosterRecord, SignedRecord
 from cluster.protocol.records.log import Record
-from cluster.protocol.records.sources import ChainFactsRecord
+from cluster.protocol.records.signer.sources import ChainFactsRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.signer.judge.policy_judge import PolicyJudge

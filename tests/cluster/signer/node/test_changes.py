@@ -15,8 +15,8 @@ from worlds.changing import (
 )
 from worlds.policed import kept_policy
 
-from cluster.admin.policies import changes_shown
-from cluster.protocol.messages.board import StatementKind
+from cluster.admin.policy.policies import changes_shown
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import PolicyChange
 from cluster.protocol.records.board import StatementKept
 from cluster.protocol.records.changes import ChangeConsented, ChangeEnded, ChangeProposed

@@ -14,7 +14,7 @@ from worlds.wire import Envelope, rough
 
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.step import Step
-from cluster.protocol.messages.board import SignedStatement, StatementKind
+from cluster.protocol.messages.changes.board import SignedStatement, StatementKind
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import (
     Decision,

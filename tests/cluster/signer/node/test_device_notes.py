@@ -11,8 +11,8 @@ from worlds.spends import STRANGER, payment
 
 from cluster.features.pairing.protocol.tiers import Tiers
 from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.messages.changes.device_notes import MAX_NOTE_BYTES, Device
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.device_notes import MAX_NOTE_BYTES, Device
 from cluster.protocol.requests.subject import request_number
 from cluster.signer.judge.always_asking import AlwaysAskingJudge
 from cluster.signer.node.owner_commands import Answer

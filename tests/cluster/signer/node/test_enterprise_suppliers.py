@@ -8,7 +8,7 @@ from worlds.members import MemberWorld
 from worlds.suppliers import ACME, COOLDOWN_MS, DAY_MS, Proposing
 
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 
 NODES = ("treasury", "operations", "security", "audit", "cold")
 

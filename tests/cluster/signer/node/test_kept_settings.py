@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
 
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.status.node_facts import backup_file_of
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.wallets.backup import read_backup
 from cluster.protocol.wallets.backup_channels import channels_in, settings_in

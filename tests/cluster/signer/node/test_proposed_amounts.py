@@ -9,15 +9,15 @@ from worlds.seeded_company import SeededCompany
 from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, RULE, SupplierWorld, with_rule
 from worlds.twins import unlike
 
-from cluster.admin.pending import AmountsProposed
+from cluster.admin.control.pending import AmountsProposed
 from cluster.errors import UsageError
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.machine.step import Now
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.changed_parts import PartRow
-from cluster.protocol.messages.payees import PayeeReport, ProposedAmounts
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.changed_parts import PartRow
+from cluster.protocol.messages.changes.payees import PayeeReport, ProposedAmounts
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_proposals import Action
+from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.signer.judge.profiles import Texts
 from policy.profile.wording import sats
 

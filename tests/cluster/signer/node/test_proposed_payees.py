@@ -17,7 +17,7 @@ from worlds.suppliers import (
 )
 from worlds.twins import unlike
 
-from cluster.admin.payee_views import shown_at_approver, shown_at_node
+from cluster.admin.policy.payee_views import shown_at_approver, shown_at_node
 from cluster.coordinator.awaited import awaited
 from cluster.errors import UsageError
 from cluster.protocol.board.sync import SILENT_AFTER_MS
@@ -25,7 +25,7 @@ from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
-from cluster.protocol.requests.payee_proposals import MAX_OPEN
+from cluster.protocol.requests.changes.payee_proposals import MAX_OPEN
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import NothingToAnswer
 from cluster.signer.node.policies.payees.payee_texts import MAX_GROWN_BYTES

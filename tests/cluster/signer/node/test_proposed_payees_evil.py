@@ -10,15 +10,15 @@ from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, OTHER, Supplier
 
 from cluster.io.settings.payees import with_payee
 from cluster.protocol.board.statements import parse
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import MAX_WORDS, Demand, PayeeName, PayeeReport, ProposedPayee
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import MAX_WORDS, Demand, PayeeName, PayeeReport, ProposedPayee
 from cluster.protocol.records.board import STATEMENT
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.members import NodeJoined
-from cluster.protocol.records.payees import LIFE_MS
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
+from cluster.protocol.records.signer.payees import LIFE_MS
 from cluster.protocol.records.table import read
-from cluster.protocol.requests.payee_proposals import check_proposal
+from cluster.protocol.requests.changes.payee_proposals import check_proposal
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.payee_texts import with_proposed
 

@@ -22,11 +22,11 @@ from worlds.suppliers import (
 )
 from worlds.twins import unlike
 
-from cluster.admin.payee_views import shown_at_approver, shown_at_node
+from cluster.admin.policy.payee_views import shown_at_approver, shown_at_node
 from cluster.errors import StateError
 from cluster.protocol.board.payee_names import added_names, added_payees
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import PayeeReport
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeReport
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note
 from cluster.signer.judge.profiles import Texts

@@ -25,11 +25,15 @@ from worlds.world import World
 from cluster.features.phone.device.vault import LentVault
 from cluster.features.proofs.feature import PROOFS
 from cluster.main.node_features import NODE_FEATURES
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.freezes import (
+    FREEZE_LIFE_MS,
+    FreezeReceipt,
+    FreezeRelay,
+    FreezeRequest,
+)
+from cluster.protocol.messages.changes.policy_queries import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, stored_message
-from cluster.protocol.messages.drills import MAX_ROUNDS, DrillOrder, DrillPropose, DrillRequest
-from cluster.protocol.messages.dry_runs import DryRunRelay
-from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -51,7 +55,8 @@ from cluster.protocol.messages.kinds import (
     SwapsAsk,
     SwapsRelay,
 )
-from cluster.protocol.messages.policy_queries import PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.spending.drills import MAX_ROUNDS, DrillOrder, DrillPropose, DrillRequest
+from cluster.protocol.messages.spending.dry_runs import DryRunRelay
 from cluster.protocol.messages.statements import read_beat, read_statement
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, NONCE_LIFE_MS, NONCE_MARGIN_MS, VERDICT_LIFE_MS
 from cluster.protocol.requests.bad_request import NOT_A_MEMBER, BadRequest

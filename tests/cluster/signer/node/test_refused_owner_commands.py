@@ -7,7 +7,7 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.suppliers import address
 
-from cluster.protocol.messages.policies import MAX_TEXT_BYTES
+from cluster.protocol.messages.changes.policies import MAX_TEXT_BYTES
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.node.owner_commands import (
     AddressesUsed,

@@ -9,16 +9,16 @@ from worlds.spends import payment
 from worlds.suppliers import ACME, COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, OTHER, RULE, SupplierWorld, address
 from worlds.twins import unlike
 
-from cluster.admin.answered import Answered
-from cluster.admin.payee_finding import find_payee
-from cluster.admin.payee_views import shown_at_node
-from cluster.admin.pending import RemovalProposed
-from cluster.admin.precedent_lines import precedents_at_approver, precedents_at_node
+from cluster.admin.control.pending import RemovalProposed
+from cluster.admin.policy.payee_finding import find_payee
+from cluster.admin.policy.payee_views import shown_at_node
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.precedent_lines import precedents_at_approver, precedents_at_node
 from cluster.protocol.board.payee_drafts import Draft
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import PayeeName, PayeeReport
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import PayeeName, PayeeReport
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, MAX_REMOVED_A_DAY, Action
+from cluster.protocol.requests.changes.payee_proposals import MAX_OPEN, MAX_REMOVED_A_DAY, Action
 from cluster.protocol.requests.precedents import warning_kinds
 from cluster.signer.judge.grants import GrantBody, sign_grant
 from cluster.signer.node.owner_commands import Freeze, GrantGiven

@@ -9,9 +9,9 @@ from worlds.tagged import OTHER_TAG, TAG, ask, refusals
 from worlds.world import World
 
 from cluster.devices.earlier_requests import read_shown
+from cluster.protocol.messages.changes.tags import TAG_SIGNED, Tags
 from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, BadMessage, encode, open_inner
 from cluster.protocol.messages.kinds import NO_ID, Kind, Request, SignedMessage
-from cluster.protocol.messages.tags import TAG_SIGNED, Tags
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.proof_requests import write_claim

@@ -8,9 +8,9 @@ from worlds.world import World
 
 from cluster.devices.tag_stops import TagStop
 from cluster.protocol.board.table import DAY_MS, RULES
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.tags import TAG_SIGNED, TAG_WITHDRAWN, TOKEN_REVOKED
 
 REVOCATION, WITHDRAWAL = TagStop(TOKEN), TagStop(TAG, b"p" * 16)
 each_stop = pytest.mark.parametrize(

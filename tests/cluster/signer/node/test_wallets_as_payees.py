@@ -9,13 +9,13 @@ from worlds.payees import ask, is_signed, shown
 from worlds.seeded_company import SeededCompany
 from worlds.suppliers import COMPANY, COOLDOWN_MS, HOUR_MS, SupplierWorld
 
-from cluster.admin.payee_finding import find_payee
+from cluster.admin.policy.payee_finding import find_payee
 from cluster.errors import UsageError
 from cluster.features.pairing.ready_policies import with_payees
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.changes.changed_destinations import ChangedDestinations
 from cluster.signer.judge.noted_policy import noted_policy
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed, WalletMoved

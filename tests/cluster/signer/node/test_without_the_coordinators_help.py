@@ -7,8 +7,8 @@ from worlds.evil import EvilCoordinator
 from worlds.members import MemberWorld
 from worlds.refusing import PEOPLE, READY, Office
 
-from cluster.admin.answered import Answered
-from cluster.admin.overruled import alarms_of, own_view
+from cluster.admin.signing.answered import Answered
+from cluster.admin.signing.overruled import alarms_of, own_view
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import Busy, Kind
 from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain

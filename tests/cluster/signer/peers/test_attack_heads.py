@@ -28,8 +28,8 @@ from cluster.protocol.messages.codec import Message, MessageSigner, header_of
 from cluster.protocol.messages.heads import MAX_WALLETS, TAG_BYTES, Heartbeat, WalletBeat
 from cluster.protocol.messages.kinds import MAX_NODES, Beats, HeadAsk, HeadRelay, Kind, SignedMessage
 from cluster.protocol.messages.statements import statement_of
-from cluster.protocol.records.clocks import RecoveredRecord
-from cluster.protocol.records.heads import LineageRecord, PeerHeads
+from cluster.protocol.records.signer.clocks import RecoveredRecord
+from cluster.protocol.records.signer.heads import LineageRecord, PeerHeads
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
 from cluster.signer.node.owner_commands import QuarantineEnded

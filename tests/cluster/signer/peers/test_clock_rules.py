@@ -14,13 +14,13 @@ from worlds.phone_owner import READY
 
 from assent._device.checks.doctor import ProblemCode, _check_node
 from assent._device.policies.allow_payee import parse_payee
-from assent.cli.call import PassphraseSource
-from assent.cli.owner import owner_signer
+from assent.cli.common.call import PassphraseSource
+from assent.cli.common.owner import owner_signer
 from assent.node import Node
 from cluster.admin.node_handler import NodeHandler
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
-from cluster.process.config import Config, write_config
+from cluster.process.settings.config import Config, write_config
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import ClockRelay, ClockReply, Kind

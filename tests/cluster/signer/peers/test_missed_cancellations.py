@@ -8,12 +8,12 @@ from worlds.members import MemberWorld
 from worlds.spends import payment
 from worlds.suppliers import COMPANY, COOLDOWN_MS, DAY_MS, HOUR_MS, SupplierWorld
 
-from cluster.admin.member_verbs import members_at
-from cluster.admin.policies import own_change
+from cluster.admin.members.member_verbs import members_at
+from cluster.admin.policy.policies import own_change
 from cluster.coordinator.awaited import awaited
 from cluster.protocol.board.payee_words import CATCHING_UP
 from cluster.protocol.messages.kinds import Decision, Kind
-from cluster.protocol.messages.signing import Report
+from cluster.protocol.messages.spending.signing import Report
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.peers.catch_up import PATIENCE_MS
 

@@ -5,7 +5,7 @@ import pytest
 from worlds.channel_keys import make_channel_wallet
 from worlds.nodes import OPEN, started
 
-from cluster.admin.member_views import members_shown
+from cluster.admin.members.member_views import members_shown
 from cluster.protocol.machine import member_sync
 from cluster.protocol.members.exchange import Offer
 from cluster.protocol.members.nodes import Exit

@@ -32,10 +32,10 @@ from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.messages.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedMessage
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
-from cluster.protocol.records.heads import LineageRecord, PeerHeads
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Anchored, Record
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
+from cluster.protocol.records.signer.heads import LineageRecord, PeerHeads
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.node.node import HELLO_EVERY_MS

@@ -5,8 +5,8 @@ from hashlib import sha256
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol.forwards import AskForward
-from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.channels.protocol.members.forwards import AskForward
+from cluster.features.channels.signer.setup.policy import first_channel_texts
 from cluster.signer.judge.profiles import Texts
 from lightning.log.state import Add, Fail, Forward, Part, Settle
 from lightning.log.steps import Sign, StartForward

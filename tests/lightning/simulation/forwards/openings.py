@@ -5,7 +5,7 @@ If members refuse a trick, it goes on with a forward that they allow.
 
 from msgspec.structs import replace
 
-from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.members import orders
 from cluster.signer.node.owner_commands import Freeze
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.certificates import sign_payment_verdict

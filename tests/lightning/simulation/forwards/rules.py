@@ -4,7 +4,7 @@ from worlds.removed_rules import remove_rule
 
 from lightning.htlc_deadlines import live_htlcs
 from lightning.htlc_duties import Knowledge
-from policy.judging import channel_tags
+from policy.judging.lightning import channel_tags
 
 _LOG, _SIGNER = "lightning.log.forwarding", "cluster.features.channels.signer"
 _PREIMAGES, _MAY_STATE = f"{_SIGNER}.known_preimages.KnownPreimages", f"{_SIGNER}.outlook.may_state"

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.clients.payments import PayInvoices
 from lightning.wire import messages as wire
 from lightning.wire.fields import Message
 from tests.lightning.simulation.payments import amount_msat

@@ -9,7 +9,7 @@ from worlds.channel_members import HOST
 from worlds.deleted_history import delete_history
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.requests import CloseChannel
+from cluster.features.channels.protocol.clients.requests import CloseChannel
 from lightning.wire import messages as wire
 from tests.lightning.simulation import money
 from tests.lightning.simulation.neighbours.misdeeds import MISDEEDS, fill_all_channels

@@ -12,8 +12,9 @@ from worlds.channel_members import OTHER
 from worlds.kept_duties import check_kept
 from worlds.many_peers import Many
 
-from cluster.features.channels.host import ports, proposals
-from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.host import ports
+from cluster.features.channels.host.opening import proposals
+from cluster.features.channels.protocol.clients.payments import PayInvoices
 from taproot import WalletPath
 from tests.lightning.simulation.backend import Backend
 from tests.lightning.simulation.chain import Chain

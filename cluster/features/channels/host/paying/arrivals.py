@@ -15,9 +15,9 @@ from cluster.features.channels.host.paying.ledger import Ledger
 from cluster.features.channels.host.paying.pending import Pending, trouble
 from cluster.features.channels.host.paying.telling import Teller
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import Judged, Refused
-from cluster.features.channels.protocol.payment_orders import AskLapsed
-from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.clients.payments import MAX_BATCH, PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.members.orders import Judged, Refused
+from cluster.features.channels.protocol.members.payment_orders import AskLapsed
 from lightning.log.certificates import check_verdict
 from lightning.log.paying import free_places, has_entered
 from lightning.log.state import MAX_AHEAD, MAX_PAYMENTS, SHARED_PAYMENTS

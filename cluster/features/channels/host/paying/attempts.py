@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.protocol.clients.payments import PayTrouble
 from lightning.gossip.graph import Graph
 from lightning.invoices import Payable
 from lightning.log.state import Paying, State

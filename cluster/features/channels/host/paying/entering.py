@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from cluster.features.channels.host.htlcs import Usable
-from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.host.log.next_entry import NextEntry
 from cluster.features.channels.host.paying.arrivals import SPARE_ENTRIES
 from cluster.features.channels.host.paying.ledger import Ledger
 from cluster.features.channels.host.paying.pending import Pending
 from cluster.features.channels.host.troubles import Trouble, shown
-from cluster.features.channels.protocol.payments import Progress
+from cluster.features.channels.host.updating.htlcs import Usable
+from cluster.features.channels.protocol.clients.payments import Progress
 from lightning.log.queries import end_of, free_slots
 from lightning.log.steps import Pay, Preimage
 from lightning.log.tags import Tag

@@ -7,21 +7,21 @@ from collections.abc import Mapping, Sequence
 
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.jobs import Job
+from cluster.features.channels.host.log.rounds import RESEND_MS, Answers
 from cluster.features.channels.host.paying.arrivals import MAX_UNDECIDED
 from cluster.features.channels.host.paying.ledger import Ledger
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS, Pending, trouble
 from cluster.features.channels.host.paying.planning import quote
 from cluster.features.channels.host.paying.telling import Teller
-from cluster.features.channels.host.rounds import RESEND_MS, Answers
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment, PaymentJudged
-from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Progress
-from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.features.channels.protocol.clients.payments import AskQuote, PayTrouble, Progress
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.features.channels.protocol.members.payment_orders import UNDECIDED, AskPayment, PaymentJudged
+from cluster.protocol.messages.spending.closing import WITHDRAWN
 from lightning.log.certificates import check_payment_verdict
 from lightning.log.steps import PaymentVerdict
 from lightning.values import Refusal
-from policy.judging.channel_tags import FROZEN, INVOICE_TWICE
+from policy.judging.lightning.channel_tags import FROZEN, INVOICE_TWICE
 
 MAX_UNDECIDED_EACH = 3 * MAX_UNDECIDED // 4
 """The most payments of one client that wait for people, so that another client's can too."""

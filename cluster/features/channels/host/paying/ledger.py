@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.paying.pending import TRY_FOR_MS, Pending, read_pending, trouble
 from cluster.features.channels.host.paying.telling import Teller
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.clients.payments import PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.types import SignedMessage
 from lightning.log.state import Payment

@@ -1,4 +1,4 @@
-"""The host's part that pays invoices for one wallet. It implements `cluster.features.channels.host.htlcs.PayerSide`."""
+"""The host's part that pays invoices for one wallet. It implements `PayerSide` of `host/updating/htlcs.py`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,8 @@ from functools import cached_property, lru_cache
 from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.htlcs import Outgoing, Usable
+from cluster.features.channels.host.log.next_entry import NextEntry
 from cluster.features.channels.host.news import blank_news, send_news
-from cluster.features.channels.host.next_entry import NextEntry
 from cluster.features.channels.host.paying.arrivals import Arrivals
 from cluster.features.channels.host.paying.entering import can_wait, end_payments, enter_payments
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, Judging
@@ -23,8 +22,8 @@ from cluster.features.channels.host.paying.sending import Sending
 from cluster.features.channels.host.paying.telling import Proven, Teller
 from cluster.features.channels.host.peers import WAIT_MS
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.payment_orders import ShowEnded
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.host.updating.htlcs import Outgoing, Usable
+from cluster.features.channels.protocol.clients.payments import (
     AskNeeds,
     AskPayments,
     AskQuote,
@@ -34,6 +33,7 @@ from cluster.features.channels.protocol.payments import (
     Progress,
     Quote,
 )
+from cluster.features.channels.protocol.members.payment_orders import ShowEnded
 from cluster.features.channels.protocol.reports import Report
 from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.messages.codec import BadMessage, Message, header_of, open_inner

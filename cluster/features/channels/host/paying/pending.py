@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from cluster.features.channels.host.jobs import LONGEST_PAUSE_MS
 from cluster.features.channels.host.troubles import shown
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payments import PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.clients.payments import PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.members.orders import Refused
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.codec import Message

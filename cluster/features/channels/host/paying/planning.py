@@ -9,11 +9,16 @@ from functools import lru_cache
 from msgspec.structs import replace
 
 from cluster.features.channels.host.hosted import Hosted, WalletParts
-from cluster.features.channels.host.opening import unreachable
+from cluster.features.channels.host.opening.opening import unreachable
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.ability import ability_of, condition_of, high_fee, sending_range_msat
-from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Quote
-from cluster.protocol.requests.channel_results import ChannelCondition
+from cluster.features.channels.protocol.clients.ability import (
+    ability_of,
+    condition_of,
+    high_fee,
+    sending_range_msat,
+)
+from cluster.features.channels.protocol.clients.payments import AskQuote, PayTrouble, Quote
+from cluster.protocol.requests.service.channel_results import ChannelCondition
 from lightning.invoices import Payable, read_payable
 from lightning.log import fee_rates, queries
 from lightning.log.state import Channel, State
@@ -22,7 +27,7 @@ from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
 from lightning.routing.routes import Route
 from lightning.values import MAX_CHANNELS, MAX_HTLCS, Refusal
-from taproot.invoices import NotProven
+from taproot.lightning.invoices import NotProven
 
 QUOTED_BLOCKS = 2_016
 """For how long the routes of a quote may lock the money."""

@@ -9,10 +9,10 @@ from cluster.features.channels.host.jobs import Job
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.paying.pending import trouble
 from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.clients.payments import PayTrouble
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder, KeptOrder
-from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
-from cluster.features.channels.protocol.orders import Judged, Refused
-from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn, takers
+from cluster.features.channels.protocol.members.orders import Judged, Refused
 from cluster.protocol.machine.pacing import rate_limits
 from cluster.protocol.messages.codec import Message
 from lightning.values import Refusal

@@ -8,7 +8,7 @@ from contextlib import suppress
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.paying import planning
 from cluster.features.channels.host.paying.lines import Lines
-from cluster.features.channels.protocol.payments import AskQuote
+from cluster.features.channels.protocol.clients.payments import AskQuote
 from cluster.protocol.machine.pacing import rate_limits
 from lightning.routing.finding import FirstHop, find_routes
 from lightning.routing.learning import Failed

@@ -8,7 +8,6 @@ from functools import cached_property
 from hashlib import sha256
 
 from cluster.features.channels.host.hosted import WalletParts
-from cluster.features.channels.host.htlcs import Outgoing, Usable
 from cluster.features.channels.host.paying import planning
 from cluster.features.channels.host.paying.attempts import Attempt, Attempts
 from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, why_stopped
@@ -18,7 +17,8 @@ from cluster.features.channels.host.paying.pending import TRY_FOR_MS, Pending, t
 from cluster.features.channels.host.paying.planning import Later
 from cluster.features.channels.host.paying.telling import Teller
 from cluster.features.channels.host.troubles import shown, unexpected
-from cluster.features.channels.protocol.payments import PayTrouble, Progress
+from cluster.features.channels.host.updating.htlcs import Outgoing, Usable
+from cluster.features.channels.protocol.clients.payments import PayTrouble, Progress
 from lightning.log import queries
 from lightning.log.capacity import check_dust, is_small
 from lightning.log.paying import unspent_msat

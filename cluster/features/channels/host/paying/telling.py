@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.features.channels.host.hosted import WalletParts
 from cluster.features.channels.host.news import blank_news, send_news
 from cluster.features.channels.host.paying.pending import Pending
-from cluster.features.channels.protocol.payments import MAX_BATCH, PaymentNews
+from cluster.features.channels.protocol.clients.payments import MAX_BATCH, PaymentNews
 from cluster.protocol.messages.codec import Message
 from lightning.log.steps import CertifiedEntry
 from lightning.values import encode

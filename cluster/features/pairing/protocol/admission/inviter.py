@@ -35,8 +35,8 @@ from cluster.features.pairing.protocol.releases import other_release
 from cluster.protocol.members.exchange import next_serial
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import Edits, NodeProposal, Proposal, proposal_of
+from cluster.protocol.messages.changes.members import MAX_STATEMENT_BYTES, Statement
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import MAX_STATEMENT_BYTES, Statement
 from cluster.protocol.messages.release import RELEASE
 
 __all__ = ["INVITATION_MS", "Inviter", "Propose", "Proposed", "Vacancy"]

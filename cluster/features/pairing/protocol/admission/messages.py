@@ -17,8 +17,8 @@ from cluster.errors import PeerError, Refused
 from cluster.features.pairing.protocol.plan import could_be_words
 from cluster.features.pairing.protocol.releases import MAX_RELEASE, check_release
 from cluster.protocol.members.statements import Member, MemberKind, NewNode, OneWallet
+from cluster.protocol.messages.changes.members import Statement
 from cluster.protocol.messages.codec import Identity, decode, encode
-from cluster.protocol.messages.members import Statement
 from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.messages.types import LISTED_KEYS, Bytes32, Bytes33, Bytes64
 from cluster.protocol.roster.public_part import PublicPart

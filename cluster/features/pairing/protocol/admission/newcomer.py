@@ -29,8 +29,8 @@ from cluster.features.pairing.protocol.admission.vacancies import Place
 from cluster.features.pairing.protocol.pairing import Abort, Send
 from cluster.features.pairing.protocol.plan import commitment
 from cluster.protocol.members.statements import Signatures, statement_id
+from cluster.protocol.messages.changes.members import Statement
 from cluster.protocol.messages.codec import Identity, decode
-from cluster.protocol.messages.members import Statement
 from cluster.protocol.roster.roster import digest
 
 

@@ -19,8 +19,8 @@ from cluster.protocol.members.exchange import Offer, accept
 from cluster.protocol.members.history import acknowledgements_last
 from cluster.protocol.members.roster_store import RosterStore
 from cluster.protocol.members.statements import NodeProposal, Proposal, statement_id
+from cluster.protocol.messages.changes.members import MAX_LINKS, Link, Statement
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.members import MAX_LINKS, Link, Statement
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import Body, Record

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.policies import ProfileText
+from cluster.protocol.messages.changes.policies import ProfileText
 from cluster.protocol.messages.types import Bytes32
 from cluster.protocol.records.changes import Payees
 from cluster.protocol.records.journal import PolicyRecord

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from cluster.protocol.board.fitted_amounts import parts_to_change, with_changed
 from cluster.protocol.board.payee_dossier import Dossier
-from cluster.protocol.messages.payees import ProposedPayee
-from cluster.protocol.requests.payee_proposals import Action
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.messages.changes.payees import ProposedPayee
+from cluster.protocol.requests.changes.payee_proposals import Action
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.signer.judge.profiles import Profiles, Texts
 from cluster.signer.node.policies.own_changes import carried_texts
 from cluster.signer.node.policies.payees.payee_texts import PolicyEditor, with_proposed

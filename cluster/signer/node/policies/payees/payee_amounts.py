@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from cluster.protocol.board.fitted_amounts import lowered, parts_to_change, with_changed
 from cluster.protocol.board.payee_dossier import Dossier
-from cluster.protocol.messages.changed_parts import ChangedPart
-from cluster.protocol.requests.amount_changes import is_lowering
+from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.requests.changes.amount_changes import is_lowering
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import PolicyEditor

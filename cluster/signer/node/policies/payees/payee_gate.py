@@ -10,10 +10,10 @@ from cluster.protocol.board.board import Board
 from cluster.protocol.machine.parts import RESTART_NEEDED, Part
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
+from cluster.protocol.records.signer.payees import PayeeStatement, PayeeTimed, ProposalEnded, StopsLifted
 from cluster.signer.node.policies.payees.policy_past import PolicyPast
 
 if TYPE_CHECKING:

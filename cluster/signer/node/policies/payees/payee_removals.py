@@ -18,12 +18,12 @@ from cluster.protocol.board.payee_ends import Decisions
 from cluster.protocol.board.payee_names import added_payees
 from cluster.protocol.board.payee_words import AWAITS_POLICY, DAILY_LIMIT, LOOSENS, OWNER_ONLY
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.payees import MAX_PARTIES, MAX_WORDS, PayeeReport, PayeeState
+from cluster.protocol.messages.changes.payees import MAX_PARTIES, MAX_WORDS, PayeeReport, PayeeState
 from cluster.protocol.records.journal import GrantRevoked
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.records.payees import PayeeTimed
-from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_proposals import (
+from cluster.protocol.records.signer.payees import PayeeTimed
+from cluster.protocol.requests.changes.consenters import may_send
+from cluster.protocol.requests.changes.payee_proposals import (
     MAX_REMOVED_A_DAY,
     NEEDS_PARTY,
     NO_PROPOSER,
@@ -31,7 +31,7 @@ from cluster.protocol.requests.payee_proposals import (
     Action,
     demands_of,
 )
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.own_changes import DAY_MS

@@ -29,7 +29,7 @@ from cluster.protocol.board.payee_words import (
 from cluster.protocol.board.vetoes import vouched_cancellers
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.payees import (
+from cluster.protocol.messages.changes.payees import (
     MAX_PARTIES,
     MAX_UNNAMED,
     MAX_WORDS,
@@ -39,8 +39,8 @@ from cluster.protocol.messages.payees import (
 )
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.consenters import may_send, roles_of
-from cluster.protocol.requests.payee_proposals import (
+from cluster.protocol.requests.changes.consenters import may_send, roles_of
+from cluster.protocol.requests.changes.payee_proposals import (
     DISALLOWED,
     MAX_OPEN,
     NO_PROPOSER,
@@ -50,7 +50,7 @@ from cluster.protocol.requests.payee_proposals import (
     lacks_consents,
     needs_owner,
 )
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.carried_permits import outlasts
 from cluster.signer.node.policies.payees.payee_amounts import AmountEdit, AmountEdits

@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import dataclass
 
 from cluster.protocol.inputs.proposed_payees import list_item, scripts_of
-from cluster.protocol.messages.changed_parts import ChangedPart
-from cluster.protocol.messages.payees import ProposedPayee
+from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import ProposedPayee
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.carried_changes import WithEdits
+from cluster.protocol.requests.changes.carried_changes import WithEdits
 from cluster.signer.judge.profiles import Profiles, Texts, texts_of
 from policy.profile.named_wallets import NamedWallet
 from policy.profile.payee_lists import PayeeLists

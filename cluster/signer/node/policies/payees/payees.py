@@ -31,16 +31,16 @@ from cluster.protocol.board.statements import Kept
 from cluster.protocol.board.vetoes import vouch
 from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.board import StatementKind
-from cluster.protocol.messages.payees import MAX_WORDS, PayeeName, PayeeReport, PayeeState
-from cluster.protocol.messages.signing import MAX_TOLD_SECONDS, PayeeRemoved
+from cluster.protocol.messages.changes.board import StatementKind
+from cluster.protocol.messages.changes.payees import MAX_WORDS, PayeeName, PayeeReport, PayeeState
+from cluster.protocol.messages.spending.signing import MAX_TOLD_SECONDS, PayeeRemoved
 from cluster.protocol.records.journal import PolicyRecord, WalletRecord
 from cluster.protocol.records.log import NO_WALLET, Body
-from cluster.protocol.records.payees import LIFE_MS, PayeeTimed
-from cluster.protocol.requests.amount_changes import amount_changes
-from cluster.protocol.requests.consenters import may_send
-from cluster.protocol.requests.payee_proposals import MAX_OPEN, NO_PROPOSER, Action, rule_in
-from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.records.signer.payees import LIFE_MS, PayeeTimed
+from cluster.protocol.requests.changes.amount_changes import amount_changes
+from cluster.protocol.requests.changes.consenters import may_send
+from cluster.protocol.requests.changes.payee_proposals import MAX_OPEN, NO_PROPOSER, Action, rule_in
+from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.protocol.requests.precedents import paid_outputs
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.profiles import texts_of

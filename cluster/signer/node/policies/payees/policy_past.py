@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.protocol.board.board import Board
-from cluster.protocol.records.clocks import BootRecord, RecoveredRecord
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.records.members import NodeJoined
-from cluster.protocol.records.payees import PayeeTimed, ProposalEnded
+from cluster.protocol.records.signer.clocks import BootRecord, RecoveredRecord
+from cluster.protocol.records.signer.payees import PayeeTimed, ProposalEnded
 from cluster.signer.node.policies.own_changes import is_set_at_once
 
 

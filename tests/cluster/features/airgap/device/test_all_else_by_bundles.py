@@ -11,9 +11,9 @@ from worlds.spends import RESCUE, sweep
 
 from assent.cli.commands import run
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
+from cluster.protocol.messages.changes.policies import MAX_WAIT_MS
 from cluster.protocol.messages.codec import stored_message
-from cluster.protocol.messages.offline import BundleAsk, Outcome
-from cluster.protocol.messages.policies import MAX_WAIT_MS
+from cluster.protocol.messages.spending.offline import BundleAsk, Outcome
 from cluster.protocol.requests.drills import proves_alone
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
 

@@ -22,7 +22,7 @@ from cluster.protocol.messages.kinds import (
     OrderEntry,
     SignedMessage,
 )
-from cluster.protocol.messages.offline import BundleAsk, Outcome, Quorum
+from cluster.protocol.messages.spending.offline import BundleAsk, Outcome, Quorum
 
 
 @pytest.fixture

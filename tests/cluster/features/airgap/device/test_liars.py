@@ -11,7 +11,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.signer import MAX_RESERVED
-from cluster.protocol.messages.board import StatementKind
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import header_of, seal_message
 from cluster.protocol.messages.kinds import (
     NO_ID,
@@ -21,7 +21,7 @@ from cluster.protocol.messages.kinds import (
     PolicyChange,
     SignedMessage,
 )
-from cluster.protocol.messages.offline import BundleAnswer, BundleAsk, Outcome, SignedOffline
+from cluster.protocol.messages.spending.offline import BundleAnswer, BundleAsk, Outcome, SignedOffline
 from cluster.protocol.wallets.scheme import Signer
 
 

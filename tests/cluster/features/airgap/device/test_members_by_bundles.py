@@ -6,14 +6,14 @@ from worlds.codes import has_code
 from worlds.members import DAY_MS, MemberWorld
 from worlds.policed import FRIENDS
 
-from cluster.admin.end_replies import Act, ChangeEnd
-from cluster.admin.member_verbs import members_at
+from cluster.admin.control.end_replies import Act, ChangeEnd
+from cluster.admin.members.member_verbs import members_at
 from cluster.errors import Refused, StateError, UsageError
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
 from cluster.features.airgap.protocol import bundled_members
 from cluster.protocol.members.exchange import Offer, accept, everything
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.records.members import StatementRecord
 from cluster.protocol.records.table import note, read
 from cluster.signer.node.owner_commands import Suspend

@@ -10,7 +10,7 @@ from cluster.errors import NonceError
 from cluster.features.airgap.device.envelope import AnswerEnvelope, unwrap, wrap
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.codec import header_of
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.offline import Outcome
 
 BOTH = ("node2", "node3")
 

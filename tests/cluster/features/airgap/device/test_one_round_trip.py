@@ -12,7 +12,7 @@ from cluster.features.airgap.device.errors import bundle_error
 from cluster.features.airgap.encodings.bbqr import frames
 from cluster.protocol.board.closings import refusals_of
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.messages.offline import BundleAsk, Outcome
+from cluster.protocol.messages.spending.offline import BundleAsk, Outcome
 from cluster.protocol.records.log import Anchored
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Answer, ClockConfirmed, Freeze

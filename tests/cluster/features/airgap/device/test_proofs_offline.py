@@ -11,13 +11,13 @@ from worlds.proof_texts import IMITATION, PLAIN, part
 
 from assent._client.airgap.bundles import _signed
 from assent.cli.offline.prompts import OwnerPrompts
-from cluster.admin.proof_shown import proof_lines, proof_of
+from cluster.admin.signing.proof_shown import proof_lines, proof_of
 from cluster.errors import Refused, Waiting
 from cluster.features.airgap.coordinator.statements import _earlier_coins
-from cluster.protocol.messages.offline import ROUND_TRIP_MS, Outcome
+from cluster.protocol.messages.spending.offline import ROUND_TRIP_MS, Outcome
 from cluster.protocol.requests.proof_requests import write_claim
 from taproot import Claim
-from taproot.message_proofs import verify_message
+from taproot.messages.message_proofs import verify_message
 
 
 def asked(world, text=PLAIN, size=1):

@@ -15,7 +15,7 @@ from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.protocol.bundles import read_answer
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import NO_ID, OrderEntry
-from cluster.protocol.messages.offline import Quorum
+from cluster.protocol.messages.spending.offline import Quorum
 from cluster.signer.node.owner_commands import Freeze
 
 OTHER_ID = b"\x07" * 32

@@ -4,7 +4,7 @@ from worlds.air_gapped import DAY_MS, SafeWorld
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.messages.spending.offline import BundleAsk
 
 
 def test_only_the_longer_request_is_offered_and_none_once_it_is_signed():

@@ -13,7 +13,7 @@ from worlds.policed import FRIENDS
 from cluster.errors import Refused, UsageError
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.protocol.messages.codec import header_of
-from cluster.protocol.messages.offline import BundleAsk, Outcome, Quorum
+from cluster.protocol.messages.spending.offline import BundleAsk, Outcome, Quorum
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.wallets.charter import LeafPlan
 from cluster.signer.node.owner_commands import Freeze

@@ -19,7 +19,7 @@ from cluster.protocol.members.share_chain import is_share_link
 from cluster.protocol.members.statements import read_statement
 from cluster.protocol.messages.codec import header_of
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.messages.spending.offline import Outcome
 
 
 @pytest.fixture

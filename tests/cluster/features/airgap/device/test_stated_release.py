@@ -4,13 +4,13 @@ import pytest
 from worlds.air_gapped import SafeWorld, body, forged
 
 from assent._client.members.news import member_news
-from cluster.admin.member_verbs import members_at
+from cluster.admin.members.member_verbs import members_at
 from cluster.features.airgap.device.envelope import unwrap
-from cluster.protocol.messages.board import SignedStatement
+from cluster.protocol.messages.changes.board import SignedStatement
+from cluster.protocol.messages.changes.device_notes import Device, DeviceNote
 from cluster.protocol.messages.codec import decode, encode
-from cluster.protocol.messages.device_notes import Device, DeviceNote
-from cluster.protocol.messages.offline import BundleAsk
 from cluster.protocol.messages.release import RELEASE, UNNUMBERED
+from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.signer.node.recovery.device_notes import NoteKeeper
 
 SIGNER = "node2"

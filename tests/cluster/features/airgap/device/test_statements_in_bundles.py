@@ -23,8 +23,8 @@ from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.device.members import without_bundle
 from cluster.features.oracles.signer.part import oracles_of
 from cluster.protocol.messages.kinds import Decision, Kind
-from cluster.protocol.messages.offline import Outcome
 from cluster.protocol.messages.oracles import MAX_ORACLES
+from cluster.protocol.messages.spending.offline import Outcome
 from cluster.protocol.oracles.statements import sign_statement
 from cluster.signer.node.owner_commands import PolicyProposed
 from policy.judging import tags

@@ -8,12 +8,12 @@ from worlds.spends import STRANGER, payment
 
 from assent._client.signing.verdicts import Verdicts, awaited_text
 from assent._device.airgap.choosing import unanswered_bundles
-from cluster.admin.request_details import approvals_at_node
+from cluster.admin.signing.request_details import approvals_at_node
 from cluster.errors import UsageError, Waiting
 from cluster.features.airgap.device.envelope import unwrap
 from cluster.features.airgap.device.errors import bundle_error
 from cluster.features.airgap.device.round_trip import SignerRun
-from cluster.protocol.messages.offline import BundleReply, Outcome
+from cluster.protocol.messages.spending.offline import BundleReply, Outcome
 from cluster.signer.node.owner_commands import Answer
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

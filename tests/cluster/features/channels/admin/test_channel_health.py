@@ -23,7 +23,7 @@ from worlds.oracle_members import SMALL, OracleCluster
 from worlds.prometheus import REPOSITORY, promtool, values_in
 
 from assent._client.backups.copies import _marker
-from assent._client.channels.health import health_of, without_host
+from assent._client.channels.status.health import health_of, without_host
 from assent._client.channels.totals import totals_of
 from assent._device.channels import checks as channel_checks
 from assent._device.checks import doctor
@@ -33,14 +33,15 @@ from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.events import ChannelsChecked
 from assent.service.status import StatusBoard
-from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.admin.control.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.channels.admin import findings as channel_findings
 from cluster.features.channels.admin import sales, stuck
 from cluster.features.channels.admin.figures import missing_sats
 from cluster.features.channels.admin.health import member_health
-from cluster.features.channels.protocol import false_locks, lost_books
-from cluster.features.channels.protocol.payment_orders import AskPreimage
+from cluster.features.channels.protocol import false_locks
+from cluster.features.channels.protocol.clients import lost_books
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.features.channels.signer.addresses import Listening
 from cluster.features.channels.signer.part import channels_of
 from cluster.io.storage.datadir import DataDir

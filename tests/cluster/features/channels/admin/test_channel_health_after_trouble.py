@@ -14,13 +14,13 @@ from worlds.channel_returns import longer
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from assent._client.channels.health import health_of, without_host
+from assent._client.channels.status.health import health_of, without_host
 from assent._device.notifications.findings import alarm_conditions
-from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
+from cluster.admin.control.channel_replies import ChannelFinding, ChannelHealth
 from cluster.features.channels.admin.health import member_health
-from cluster.features.channels.protocol.host_requests import RecoverChannels
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.protocol.payments import NewInvoice
+from cluster.features.channels.protocol.clients.host_requests import RecoverChannels
+from cluster.features.channels.protocol.clients.payments import NewInvoice
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
 from cluster.features.channels.signer.part import channels_of
 from cluster.protocol.members.statements import NodeEdits
 from curve import SecretScalar

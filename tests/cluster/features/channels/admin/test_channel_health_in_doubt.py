@@ -12,22 +12,22 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from assent._client.channels.health import health_of, without_host
+from assent._client.channels.status.health import health_of, without_host
 from assent._device.channels.checks import channel_problems
 from assent._device.notifications.findings import alarm_conditions
 from assent.events import ignore
 from assent.service import channels, status
 from assent.service.events import ChannelsChecked
-from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.control.channel_replies import ChannelHealth
 from cluster.errors import PeerError
 from cluster.features.channels.admin import figures as channel_figures
 from cluster.features.channels.admin import health as channel_health
 from cluster.features.channels.admin.findings import with_findings
-from cluster.features.channels.protocol.host_requests import RecoverChannels
-from cluster.features.channels.protocol.payment_orders import AskPreimage
-from cluster.features.channels.protocol.payments import NewInvoice
-from cluster.features.channels.signer.backups import notes_record
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelStateRecord, ChannelsUnproven
+from cluster.features.channels.protocol.clients.host_requests import RecoverChannels
+from cluster.features.channels.protocol.clients.payments import NewInvoice
+from cluster.features.channels.protocol.members.payment_orders import AskPreimage
+from cluster.features.channels.signer.recovery.backups import notes_record
+from cluster.protocol.records.channel.channels import ChannelEntryRecord, ChannelStateRecord, ChannelsUnproven
 from cluster.protocol.records.table import note, read
 from curve import SecretScalar
 from lightning.log.state import Stage

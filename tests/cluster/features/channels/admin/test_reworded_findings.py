@@ -1,7 +1,7 @@
 # tier: quick
 """Which part of a line about channels is our advice."""
 
-from cluster.admin.channel_replies import ChannelHealth
+from cluster.admin.control.channel_replies import ChannelHealth
 from cluster.features.channels.admin import findings
 from cluster.protocol.messages.types import Concern
 

@@ -8,7 +8,7 @@ from worlds.many_peers import Many
 from cluster.features.channels.host.troubles import Trouble
 from cluster.features.channels.signer import judging
 from cluster.features.channels.signer.batches import MAX_REPLY_BYTES
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.values import MAX_CHANNELS, MAX_HTLCS, encode
 
 

@@ -10,15 +10,15 @@ from worlds.controlled import code_of
 from worlds.mainnet_channels import MainnetCluster
 from worlds.oracles import chain_section
 
-from assent._client.channels.books import needs_book
-from assent._client.channels.mainnet import check_book, check_dealer, check_opening
+from assent._client.channels.opening.books import needs_book
+from assent._client.channels.opening.mainnet import check_book, check_dealer, check_opening
 from assent._device.checks.checklist import _open_drill
 from cluster.features.channels.signer.addresses import Listening
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.log.state import Stage
 from lightning.values import Refusal
 from lightning.wire import messages as wire
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 CHAIN_HASH = bytes.fromhex("6fe28c0ab6f1b372c1a6a246ae63f74f931e8365e15a089c68d6190000000000")
 """From BOLT 0."""

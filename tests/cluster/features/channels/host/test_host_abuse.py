@@ -11,9 +11,9 @@ from worlds.policed import FRIENDS
 from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.feature import CHANNEL_KEYGEN
 from cluster.features.channels.host.records import Note, store
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.signer import keygen as channel_keygen
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.features.channels.signer.setup import keygen as channel_keygen
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from cluster.protocol.wallets import channel_shape
 
 
@@ -38,7 +38,7 @@ def test_a_node_that_makes_a_channel_wallet_alone_does_not_stop_the_coordinator(
     assert not world.seats[HOST].told
 
 
-@pytest.mark.parametrize("place", ["updates.take_update", "accounts.status_of"])
+@pytest.mark.parametrize("place", ["updating.updates.take_update", "status.accounts.status_of"])
 def test_an_unexpected_error_is_reported_once_and_stops_no_exit(place, monkeypatch):
     cluster = Cluster().accept()
     cluster.faults = []

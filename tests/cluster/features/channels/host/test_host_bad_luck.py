@@ -7,8 +7,8 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 
 from cluster.features.channels.host.paying.sending import MAX_ROUNDS
-from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.clients.payments import AskInvoices, PayInvoices
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.log.state import Add
 from lightning.views import Ending
 from lightning.wire import messages as wire

@@ -9,14 +9,14 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import SATS, Cluster
 from worlds.mainnet_channels import MainnetCluster
 
-from assent._client.channels.health import health_of
+from assent._client.channels.status.health import health_of
 from assent._client.channels.totals import totals_of
-from cluster.features.channels.host import fee_following
-from cluster.features.channels.host.receiving import Receiver
+from cluster.features.channels.host.receiving.receiving import Receiver
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.abilities import abilities_of
-from cluster.features.channels.protocol.payments import AskQuote, PayInvoices
-from cluster.protocol.requests.channel_results import ChannelCondition
+from cluster.features.channels.host.updating import fee_following
+from cluster.features.channels.protocol.clients.abilities import abilities_of
+from cluster.features.channels.protocol.clients.payments import AskQuote, PayInvoices
+from cluster.protocol.requests.service.channel_results import ChannelCondition
 from cluster.signer.node.owner_commands import Freeze
 from lightning.log import fee_rates
 from lightning.log.state import SetFee

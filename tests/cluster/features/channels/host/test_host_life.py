@@ -8,10 +8,10 @@ from worlds.channels import COINS_SATS, SATS, Cluster
 from worlds.nested import quorums
 
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host.members import Members
-from cluster.features.channels.host.proposals import free_closing_index
-from cluster.features.channels.protocol.requests import CancelChannel
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.host.log.members import Members
+from cluster.features.channels.host.opening.proposals import free_closing_index
+from cluster.features.channels.protocol.clients.requests import CancelChannel
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from frost.locks import opening, unlock
 from lightning.book import Purpose, lock_label
 from lightning.log.state import Stage

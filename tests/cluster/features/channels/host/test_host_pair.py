@@ -8,8 +8,8 @@ from worlds.channels import COINS_SATS, Cluster
 from worlds.nested import number, scalar
 from worlds.unstored import sign
 
-from cluster.features.channels.protocol.payments import PayInvoices
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.features.channels.protocol.clients.payments import PayInvoices
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.node_key import NodeKey
 from lightning.views import Ending
 from lightning.wire.features import OUR_FEATURES

@@ -7,7 +7,7 @@ from worlds.channel_members import HOST
 from worlds.paying_host import Payers
 
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host.members import ASLEEP_AFTER_MS
+from cluster.features.channels.host.log.members import ASLEEP_AFTER_MS
 from cluster.features.channels.host.paying import payer
 
 

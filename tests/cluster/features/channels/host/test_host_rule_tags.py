@@ -4,7 +4,7 @@
 from worlds import bolt_peer
 from worlds.channels import SATS, Cluster
 
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.bolt3.tx import Output
 from lightning.log.tags import Tag
 from lightning.wire.features import feature_vector

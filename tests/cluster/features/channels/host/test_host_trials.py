@@ -8,14 +8,14 @@ from worlds.channels import ADDRESS, SATS, Cluster
 from worlds.nested import fresh
 
 from cluster.features.channels.coordinator import host_of
-from cluster.features.channels.host import trial
+from cluster.features.channels.host.accepting import trial
 from cluster.features.channels.protocol.accepting import AcceptChannels
-from cluster.features.channels.protocol.orders import NOT_READY, TryProposal
-from cluster.features.channels.protocol.requests import TRIAL_RUNS, TryChannel
+from cluster.features.channels.protocol.clients.requests import TRIAL_RUNS, TryChannel
+from cluster.features.channels.protocol.members.orders import NOT_READY, TryProposal
 from cluster.features.channels.signer import judging
 from lightning.values import Refusal
 from lightning.wire import messages as wire
-from policy.judging.channel_tags import REQUEST
+from policy.judging.lightning.channel_tags import REQUEST
 
 
 def tried(world, **options):

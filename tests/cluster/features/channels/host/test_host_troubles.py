@@ -14,7 +14,7 @@ from cluster.features.channels.coordinator import host_of
 from cluster.features.channels.host import host as host_module
 from cluster.features.channels.host import peers, ports
 from cluster.features.channels.host.records import HostRecords, Note, Stored
-from cluster.features.channels.protocol.requests import (
+from cluster.features.channels.protocol.clients.requests import (
     MAX_SHOWN,
     BookPiece,
     CancelChannel,
@@ -25,7 +25,7 @@ from cluster.features.channels.protocol.requests import (
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests.channel_results import ChannelPhase
+from cluster.protocol.requests.service.channel_results import ChannelPhase
 from lightning.values import encode
 from lightning.wire import messages as wire
 from lightning.wire.features import OUR_FEATURES, feature_vector

@@ -6,7 +6,7 @@ from worlds.channels import Cluster
 
 from cluster.features.channels.host.host import BUSY_POLL_MS
 from cluster.features.channels.host.wallet import HostedWallet
-from cluster.features.channels.protocol.orders import Propose, Refused
+from cluster.features.channels.protocol.members.orders import Propose, Refused
 
 
 @pytest.mark.parametrize("fault", [None, "silence", "refusal"])

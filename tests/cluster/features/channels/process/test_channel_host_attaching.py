@@ -11,7 +11,7 @@ from worlds.ports import free_port
 from cluster.features.channels.coordinator_feature import HOSTING
 from cluster.features.channels.process.host import ChannelHost
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.keys.seed import Seed
 from lightning.node_key import NodeKey
 

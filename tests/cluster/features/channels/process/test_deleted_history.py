@@ -10,18 +10,18 @@ from worlds.deleted_history import DAY_MS, KEEP_MS, delete_history
 from worlds.paying_host import Payers
 
 from cluster.features.channels.host import history as host_history
-from cluster.features.channels.protocol import orders, signing_orders
-from cluster.features.channels.protocol.payments import (
+from cluster.features.channels.protocol.clients.payments import (
     AddInvoices,
     AskInvoices,
     CancelInvoices,
     ConfirmBooked,
     PayInvoices,
 )
+from cluster.features.channels.protocol.members import orders, signing_orders
 from cluster.features.channels.signer import history
 from cluster.features.channels.signer.membership import Membership
-from cluster.protocol.records.channel_payments import BookingRecord
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelOpenedRecord
+from cluster.protocol.records.channel.channel_payments import BookingRecord
+from cluster.protocol.records.channel.channels import ChannelEntryRecord, ChannelOpenedRecord
 from cluster.protocol.records.table import read
 from lightning.log import deltas
 from lightning.log.steps import Rename

@@ -10,9 +10,9 @@ from worlds.waiting import eventually
 
 from cluster.features.channels.process.member_process import MemberProcess
 from cluster.features.channels.process.watch import POLL_S, ChannelWatch, _Followed
-from cluster.features.channels.signer.chain_work import Broadcasts
+from cluster.features.channels.signer.chain.chain_work import Broadcasts
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 from cluster.protocol.machine.step import Now
 
 

@@ -14,7 +14,7 @@ from cluster.features.channels.process.member_process import RETRY_S, MemberSock
 from cluster.io.transport import Arrived
 from cluster.io.transport.connector import LinkState
 from cluster.io.transport.members import Fellow, MemberLinks
-from cluster.process.config import Config
+from cluster.process.settings.config import Config
 
 HOME, OFFICE, CLOUD = (bytes([n]) * 32 for n in (1, 2, 3))
 SIGNATURE = b"s" * 64

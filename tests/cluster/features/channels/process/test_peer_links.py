@@ -22,7 +22,7 @@ from cluster.features.channels.process import peer_links
 from cluster.features.channels.process.peer_dialer import CALL_BACK_PAUSE_S
 from cluster.features.channels.process.peer_links import MAX_HANDSHAKES, PeerLinks
 from cluster.io.settings.strict_yaml import SettingsError
-from cluster.process.config import parse_config, write_config
+from cluster.process.settings.config import parse_config, write_config
 from lightning.peer_addresses import Announced
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.messages import Error, Ignored, Ping, UpdateFee, Warn

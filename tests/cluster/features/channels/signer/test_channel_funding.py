@@ -6,14 +6,14 @@ from worlds.nested import fresh
 from worlds.policed import PolicedWorld
 from worlds.spends import RESCUE, STRANGER
 
-from cluster.admin.request_shown import request_shown
-from cluster.features.channels.protocol.orders import AskAbandon
+from cluster.admin.signing.request_shown import request_shown
+from cluster.features.channels.protocol.members.orders import AskAbandon
 from cluster.features.channels.signer.funding_gate import OVERDUE_BLOCKS
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.log import NO_ANCHOR
 from cluster.signer.node.owner_commands import Freeze
 from lightning.views import ChannelView
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 from policy.judging.tags import ASK, CHAIN_FRESH
 from taproot import OutPoint, Payment, WalletPath, build_psbt
 from taproot.build import Coin

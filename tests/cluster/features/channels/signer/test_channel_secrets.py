@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from worlds.channel_signers import BOOK_ID, CHANNEL, INDEX, LEADER, Members
 from worlds.nested import SHAPES, fresh, number, quorums, scalar
 
-from cluster.features.channels.protocol.signing_orders import Place
+from cluster.features.channels.protocol.members.signing_orders import Place
 from cluster.features.channels.signer.secrets import EXIT, MAX_CLAIMS, ChannelSecrets
 from cluster.features.phone.device.vault import LentVault, locked
 from cluster.protocol.wallets.frost import FrostShare

@@ -5,7 +5,8 @@ from msgspec.structs import replace
 from worlds.channel_gate import DAY_MS, EXIT_SATS, PEER_ID, SATS, GateWorld
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol.orders import (
+from cluster.features.channels.protocol.clients.requests import Query, TryChannel
+from cluster.features.channels.protocol.members.orders import (
     BEHIND,
     NOT_READY,
     AskClose,
@@ -13,7 +14,6 @@ from cluster.features.channels.protocol.orders import (
     AskVerdict,
     TryProposal,
 )
-from cluster.features.channels.protocol.requests import Query, TryChannel
 from cluster.features.channels.signer.judging import MAX_VERDICTS_AN_HOUR
 from cluster.protocol.records.journal import UsedRecord
 from cluster.protocol.records.table import note
@@ -22,7 +22,7 @@ from lightning.book import BOOK_TAG
 from lightning.log.certificates import check_verdict
 from lightning.log.steps import Drop
 from lightning.log.tags import Tag
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 MOST = 16_000_000
 

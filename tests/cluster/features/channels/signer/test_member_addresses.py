@@ -11,7 +11,7 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 
 from assent._client.channels.host_reliance import HostNeeded, warn_if_host_needed
-from cluster.features.channels.protocol.addresses import Address, Addresses, sign_address, standing_by
+from cluster.features.channels.protocol.members.addresses import Address, Addresses, sign_address, standing_by
 from cluster.features.channels.signer.addresses import (
     NEEDS_HOST,
     STORE_EVERY_MS,

@@ -6,7 +6,7 @@ from worlds.channel_gate import EXIT_SATS, FEE_SATS, SATS, GateWorld
 from cluster.features.channels.admin.health import member_health
 from cluster.protocol.messages.kinds import Decision
 from cluster.signer.judge.chain_report import SPENT_BLOCKS
-from policy.judging.channel_tags import EXIT_COIN
+from policy.judging.lightning.channel_tags import EXIT_COIN
 from taproot import OutPoint
 
 REFUSED = Decision.REFUSE, (EXIT_COIN,)

@@ -10,13 +10,13 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_members import HOST, OTHER, Nodes, World
 
-from cluster.features.channels.protocol import handover, hosts, orders, payment_orders, signing_orders
-from cluster.features.channels.protocol.forwards import AskForward
 from cluster.features.channels.protocol.kept_orders import AskKeptOrder
-from cluster.features.channels.protocol.loop_returns import ShowReturn
-from cluster.features.channels.protocol.orders import MAX_ORDERS, NOT_READY, Orders, Refused
-from cluster.features.channels.protocol.pieces import AskPieces, notice_of
-from cluster.features.channels.protocol.signing_orders import Place
+from cluster.features.channels.protocol.members import handover, hosts, orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.members.forwards import AskForward
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn
+from cluster.features.channels.protocol.members.orders import MAX_ORDERS, NOT_READY, Orders, Refused
+from cluster.features.channels.protocol.members.pieces import AskPieces, notice_of
+from cluster.features.channels.protocol.members.signing_orders import Place
 from cluster.features.channels.signer import batches, following
 from cluster.features.channels.signer.handler import REPORT_EVERY_MS
 from cluster.features.channels.signer.member import NOT_THE_HOST

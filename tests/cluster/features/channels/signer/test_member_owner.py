@@ -6,18 +6,18 @@ from worlds.audited_worlds import audit_of
 from worlds.channel_members import OTHER, World
 from worlds.controlled import call, code_of
 
-from assent.cli.member_status import channel_lines
-from cluster.admin.channel_requests import ApproveExit
-from cluster.admin.evidence import EvidenceHandler
+from assent.cli.status.member_status import channel_lines
+from cluster.admin.control.channel_requests import ApproveExit
+from cluster.admin.control.refusals import ListRefusals
+from cluster.admin.control.requests import GetStatus, ListEvidence, ListSigned
+from cluster.admin.control.status_replies import NodeStatus
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.refusals import ListRefusals
-from cluster.admin.requests import GetStatus, ListEvidence, ListSigned
-from cluster.admin.status_replies import NodeStatus
-from cluster.features.channels.protocol import orders
-from cluster.features.channels.signer.continuity import RECORDS_LOST
-from cluster.features.channels.signer.exits import NOT_APPROVED
+from cluster.admin.status.evidence import EvidenceHandler
+from cluster.features.channels.protocol.members import orders
+from cluster.features.channels.signer.closing.exits import NOT_APPROVED
+from cluster.features.channels.signer.storing.continuity import RECORDS_LOST
 from cluster.protocol.messages.codec import encode
-from cluster.protocol.records.channels import ChannelStateRecord
+from cluster.protocol.records.channel.channels import ChannelStateRecord
 from cluster.protocol.records.table import note
 from cluster.signer.node.owner_commands import QuarantineEnded
 from lightning.log import promises

@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_members import OTHER, World
 
-from cluster.features.channels.protocol import orders, signing_orders
-from cluster.features.channels.protocol.orders import NONCES_GONE
-from cluster.features.channels.protocol.requests import OpenChannel
-from cluster.features.channels.protocol.signing_orders import Place
-from cluster.features.channels.signer.exits import NOT_APPROVED
+from cluster.features.channels.protocol.clients.requests import OpenChannel
+from cluster.features.channels.protocol.members import orders, signing_orders
+from cluster.features.channels.protocol.members.orders import NONCES_GONE
+from cluster.features.channels.protocol.members.signing_orders import Place
+from cluster.features.channels.signer.closing.exits import NOT_APPROVED
 from cluster.features.channels.signer.handler import REPORT_EVERY_MS
 from cluster.protocol.machine.step import Now
 from cluster.protocol.records.snapshots import unpacked
@@ -19,7 +19,7 @@ from lightning.log.certificates import check_verdict
 from lightning.log.steps import FactKind, Rename, Seen
 from lightning.log.tags import Tag
 from lightning.sightings import Funding, Sight, Trace, watch_of
-from policy.judging import channel_tags
+from policy.judging.lightning import channel_tags
 from taproot import OutPoint
 
 

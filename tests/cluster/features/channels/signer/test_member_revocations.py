@@ -2,17 +2,17 @@
 
 import pytest
 from msgspec.structs import replace
+from tests.cluster.features.channels.signer.test_member_preimages import World, standing_kinds
 from worlds.channel_members import OTHER
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol import orders, payment_orders, signing_orders
-from cluster.features.channels.protocol.exits import complete_exit
-from cluster.features.channels.protocol.orders import ShowRevocation
+from cluster.features.channels.protocol.members import orders, payment_orders, signing_orders
+from cluster.features.channels.protocol.members.exits import complete_exit
+from cluster.features.channels.protocol.members.orders import ShowRevocation
 from frost.locks import opening, unlock
 from lightning.book import BOOK_TAG, Purpose, lock_label
 from lightning.revocation import STATE_OLD, RevocationProof
 from lightning.values import Refusal
-from tests.cluster.features.channels.signer.test_member_preimages import World, standing_kinds
 
 
 def proof_of(world, number, purpose=Purpose.SECRET):

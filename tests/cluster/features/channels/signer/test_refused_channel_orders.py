@@ -6,14 +6,14 @@ from worlds.channel_members import HOST, OTHER, TIP, World
 from worlds.members import DAY_MS
 from worlds.nested import fresh
 
-from cluster.features.channels.protocol import hosts
-from cluster.features.channels.protocol.host_requests import NameHost
-from cluster.features.channels.protocol.orders import BEHIND, NOT_READY, AskAbandon, AskExit, Publish
-from cluster.features.channels.protocol.payment_orders import AskPayment
-from cluster.features.channels.protocol.requests import CloseChannel, Request
-from cluster.features.channels.protocol.signing_orders import AskClaimNonces
-from cluster.features.channels.signer.hosts import NOT_APPOINTED
+from cluster.features.channels.protocol.clients.host_requests import NameHost
+from cluster.features.channels.protocol.clients.requests import CloseChannel, Request
+from cluster.features.channels.protocol.members import hosts
+from cluster.features.channels.protocol.members.orders import BEHIND, NOT_READY, AskAbandon, AskExit, Publish
+from cluster.features.channels.protocol.members.payment_orders import AskPayment
+from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces
 from cluster.features.channels.signer.part import channels_of
+from cluster.features.channels.signer.recovery.hosts import NOT_APPOINTED
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Kind
@@ -24,7 +24,7 @@ from lightning.claims import ClaimTag
 from lightning.sightings import Sight
 from lightning.values import encode
 from lightning.views import Claim, ClaimKind
-from policy.judging import channel_tags as tags
+from policy.judging.lightning import channel_tags as tags
 
 
 def proposed():

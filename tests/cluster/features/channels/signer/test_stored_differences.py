@@ -15,13 +15,17 @@ from worlds.paying_log import Payments
 
 from cluster.features.channels.host import records as host_records
 from cluster.features.channels.host.records import HostRecords, Reached, Stored
-from cluster.features.channels.protocol import orders, signing_orders
+from cluster.features.channels.protocol.members import orders, signing_orders
 from cluster.features.channels.signer import following
 from cluster.io.storage.schema import MAX_BODY_BYTES
 from cluster.io.storage.store import Store
-from cluster.protocol.records import channel_events, channel_pieces
-from cluster.protocol.records.channel_events import EventRecords
-from cluster.protocol.records.channels import ChannelEntryRecord, ChannelOpenedRecord, ChannelStateRecord
+from cluster.protocol.records.channel import channel_events, channel_pieces
+from cluster.protocol.records.channel.channel_events import EventRecords
+from cluster.protocol.records.channel.channels import (
+    ChannelEntryRecord,
+    ChannelOpenedRecord,
+    ChannelStateRecord,
+)
 from cluster.protocol.records.table import note, read
 from lightning.log import deltas
 from lightning.log.deltas import Difference, completed, difference

@@ -17,7 +17,7 @@ from cluster.features.oracles.process.settings import OracleSettings, read_setti
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.process.config import Config, parse_config, write_config
+from cluster.process.settings.config import Config, parse_config, write_config
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.machine.parts import Parts
 from cluster.protocol.machine.step import Now

@@ -15,7 +15,7 @@ from cluster.features.oracles.process.prover_thread import ProverThread
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.io.walletdb.backend_config import NodeBackend
-from cluster.process.config import Config, write_config
+from cluster.process.settings.config import Config, write_config
 from cluster.protocol.machine.parts import Parts
 from cluster.protocol.messages.blocks import (
     BlockQuery,

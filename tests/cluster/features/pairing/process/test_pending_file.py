@@ -5,7 +5,7 @@ from cluster.features.pairing.process.pending import still_pending, store_pendin
 from cluster.features.pairing.protocol.admission.plan import Pending, Plan
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.statements import Edits, Member, Proposal, statement_id
-from cluster.protocol.messages.members import Statement
+from cluster.protocol.messages.changes.members import Statement
 
 
 def test_a_device_that_has_just_become_a_member_is_not_sent_for_a_new_invitation(tmp_path):

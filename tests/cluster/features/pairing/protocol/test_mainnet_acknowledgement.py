@@ -55,8 +55,8 @@ def test_a_phone_joins_only_after_the_acknowledgement_which_it_stores(pairing, r
         return pairing.server.receive(message, 0)
 
     for module in ("pairing", "setup"):
-        monkeypatch.setattr(f"cluster.features.phone.device.{module}.ask_table", ask)
-    monkeypatch.setattr("cluster.features.phone.device.pairing.POLL_MS", 0)
+        monkeypatch.setattr(f"cluster.features.phone.device.joining.{module}.ask_table", ask)
+    monkeypatch.setattr("cluster.features.phone.device.joining.pairing.POLL_MS", 0)
     world, link, secret = SocketWorld(), f"#j={pairing.invitation}", b"f" * 32
     phone = Phone(world, world.records, world.things, READY)
     asyncio.run(phone.create(secret, b"passkey", "phone", role))

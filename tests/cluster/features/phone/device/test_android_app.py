@@ -85,7 +85,7 @@ def test_the_app_is_admitted_on_mainnet_only_after_the_check_of_its_seed_phrase(
 def test_nor_does_it_pair_before(monkeypatch):
     new = Invited()
     monkeypatch.setattr(
-        "cluster.features.phone.device.setup.present", lambda _: SimpleNamespace(network="mainnet")
+        "cluster.features.phone.device.joining.setup.present", lambda _: SimpleNamespace(network="mainnet")
     )
     with raises_code(StateError, "seed-phrase-unchecked"):
         run(new.phone.sit(PINNED, SECRET))

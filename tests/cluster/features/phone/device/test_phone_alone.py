@@ -23,7 +23,7 @@ from cluster.features.phone.device import selfcheck
 from cluster.features.phone.device.browser import BrowserPhone
 from cluster.features.phone.device.device import device_of, unsealed
 from cluster.features.phone.device.host import Journal
-from cluster.features.phone.device.pairing import progress_of
+from cluster.features.phone.device.joining.pairing import progress_of
 from cluster.features.phone.device.phone import Phone
 from cluster.features.phone.device.running import Running
 from cluster.protocol.machine.step import Outgoing, Step
@@ -83,8 +83,8 @@ def test_a_key_stays_in_use_once_its_owner_has_approved_a_pairing(monkeypatch) -
         agreeing.cancel()
 
     for module in ("pairing", "setup"):
-        monkeypatch.setattr(f"cluster.features.phone.device.{module}.ask_table", ask)
-    monkeypatch.setattr("cluster.features.phone.device.pairing.POLL_MS", 0)
+        monkeypatch.setattr(f"cluster.features.phone.device.joining.{module}.ask_table", ask)
+    monkeypatch.setattr("cluster.features.phone.device.joining.pairing.POLL_MS", 0)
     world, _ = created()
     phone = phone_of(world)
     asyncio.run(approve_and_close())

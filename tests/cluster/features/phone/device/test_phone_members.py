@@ -17,9 +17,9 @@ from cluster.features.pairing.protocol.admission.inviter import Vacancy
 from cluster.features.pairing.protocol.admission.messages import Seat
 from cluster.features.phone.device.phone import Phone
 from cluster.protocol.members.describing import fingerprint
-from cluster.protocol.requests.phone_requests import write_result
+from cluster.protocol.requests.service.phone_requests import write_result
+from cluster.protocol.requests.service.wallet_payloads import GetToken, Token
 from cluster.protocol.requests.subject import request_number
-from cluster.protocol.requests.wallet_payloads import GetToken, Token
 
 POLICY = FRIENDS + "change: {cooldown: 48h}\n"
 TREASURER = ("treasurer",)

@@ -12,12 +12,12 @@ from worlds.seated_phone import SeatedPhone
 from worlds.spends import STRANGER, payment
 from worlds.suppliers import ACME, COMPANY, PEOPLE, address
 
-from cluster.admin.node_policies import NodePolicy
+from cluster.admin.policy.node_policies import NodePolicy
 from cluster.errors import AuthenticationError, PeerError, UsageError
-from cluster.features.phone.device import person_policies
 from cluster.features.phone.device.acts import ACTS, Call
+from cluster.features.phone.device.approver import person_policies
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.requests.policy_answers import ActivePolicy
+from cluster.protocol.requests.changes.policy_answers import ActivePolicy
 
 XPUB = "tpubD6NzVbkrYhZ4WaWSyoBvQwbpLkojyoTZPRsgXELWz3Popb3qkjcJyJUGLnL4qHHoQvao8ESaAstxYSnhyswJ76uZPStJRJCTKvosUCJZL5B"
 CONFIGS = Path(__file__).parents[5] / "configs"

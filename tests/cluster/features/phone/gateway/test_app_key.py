@@ -19,8 +19,8 @@ from cluster.features.pairing.protocol.gateway import is_pin
 from cluster.features.phone.gateway.address import GatewayAddress
 from cluster.features.phone.gateway.app_key import AppKey, certificate_pin, store_pin
 from cluster.io.storage.datadir import DataDir
-from cluster.process.config import Config
-from cluster.process.gateway_config import app_gateway_at
+from cluster.process.settings.config import Config
+from cluster.process.settings.gateway_config import app_gateway_at
 from cluster.protocol.keys.sealed import MINIMUM_COST
 from cluster.protocol.keys.seed import Seed
 

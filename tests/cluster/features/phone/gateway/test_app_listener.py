@@ -28,7 +28,7 @@ from cluster.features.phone.gateway.page import Page
 from cluster.features.phone.gateway.server import MAX_UNAUTHENTICATED_BYTES, GatewayServer
 from cluster.io.transport import admission
 from cluster.main.app_listener import app_listener
-from cluster.process.gateway_config import AppGateway
+from cluster.process.settings.gateway_config import AppGateway
 
 KEY = AppKey(b"k" * 32)
 TOO_BIG = 1009

@@ -24,7 +24,7 @@ from cluster.features.pairing.protocol.gateway import DONE, NOT_DONE, NOT_KNOWN
 from cluster.features.phone.gateway.bell import Bell
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.features.phone.gateway.push_notifier import GRACE_S
-from cluster.process.gateway_config import GatewayConfig, app_gateway_at
+from cluster.process.settings.gateway_config import GatewayConfig, app_gateway_at
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.messages.kinds import Decision

@@ -14,7 +14,7 @@ from assent._device.phone.gateway import PUSH_FILE, open_phones
 from cluster.features.pairing.protocol.gateway import DONE, answer_to
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.features.phone.gateway.push import Push
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.settings.gateway_config import GatewayConfig
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.nodes import Exit
 

@@ -13,7 +13,7 @@ from worlds.ports import free_port
 from assent._device.phone.gateway import gateway_address
 from assent._device.processes.coordinator import phone_services
 from assent.cli.joining.phone_options import PhoneOptions
-from cluster.process.gateway_config import GatewayConfig, app_gateway_at
+from cluster.process.settings.gateway_config import GatewayConfig, app_gateway_at
 
 PAGE, PEM = "https://wallet.example/", Path("/etc/assent/home.pem")
 

@@ -6,7 +6,7 @@ from worlds.paying_host import SMALL_MSAT, Payers
 from worlds.paying_members import node_key
 
 from cluster.features.channels.host.paying.payer import HARD_QUOTE, MAX_QUOTES
-from cluster.features.channels.protocol.payments import AddInvoices, NewInvoice, PayTrouble
+from cluster.features.channels.protocol.clients.payments import AddInvoices, NewInvoice, PayTrouble
 from cluster.protocol.machine.pacing import rate_limits
 from lightning.invoices import Hint, InvoiceTerms, write_invoice
 from lightning.preimages import make_invoice_lock

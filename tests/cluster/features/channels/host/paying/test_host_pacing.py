@@ -4,7 +4,7 @@ import pytest
 from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.features.channels.host.peers import BATCH, WAIT_MS, Pacing
-from cluster.features.channels.protocol.payments import Progress
+from cluster.features.channels.protocol.clients.payments import Progress
 from lightning.wire.messages import CommitmentSigned
 
 

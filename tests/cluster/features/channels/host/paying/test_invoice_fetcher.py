@@ -11,7 +11,12 @@ from worlds.paying_host import SMALL_MSAT, Payers
 from cluster.features.channels.host import invoice_fetcher
 from cluster.features.channels.host.invoice_fetcher import MAX_FETCHES, RETRY_MS, FetchTrouble
 from cluster.features.channels.host.ports import Received
-from cluster.features.channels.protocol.payments import FETCH_MS, FetchInvoice, PaymentRequest, PayTrouble
+from cluster.features.channels.protocol.clients.payments import (
+    FETCH_MS,
+    FetchInvoice,
+    PaymentRequest,
+    PayTrouble,
+)
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import NO_ID, Kind
 from lightning.gossip.graph import Node

@@ -8,11 +8,11 @@ from worlds.offers import Issuer
 from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.features.channels.host import ports
-from cluster.features.channels.protocol.payments import PayInvoices, PayTrouble
+from cluster.features.channels.protocol.clients.payments import PayInvoices, PayTrouble
 from lightning.gossip.graph import Edge
 from lightning.onion.codes import Code
 from lightning.wire.messages import ChannelUpdate, UpdateAddHtlc
-from taproot import bolt11
+from taproot.lightning import bolt11
 
 
 @pytest.fixture(scope="module")

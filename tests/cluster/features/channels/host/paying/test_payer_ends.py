@@ -13,8 +13,8 @@ from worlds.paying_host import SMALL_MSAT, Payers
 from cluster.features.channels.host.paying import arrivals
 from cluster.features.channels.host.paying.judging import counting
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.payment_orders import AskPayment, PaymentJudged
-from cluster.features.channels.protocol.payments import PayInvoices, PayTrouble, Progress
+from cluster.features.channels.protocol.clients.payments import PayInvoices, PayTrouble, Progress
+from cluster.features.channels.protocol.members.payment_orders import AskPayment, PaymentJudged
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import Kind, Request

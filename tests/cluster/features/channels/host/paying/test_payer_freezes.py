@@ -7,8 +7,8 @@ from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.admin.node_handler import NodeHandler
 from cluster.features.channels.admin.facts import channel_wallets
-from cluster.features.channels.host.members import Members
-from cluster.features.channels.protocol.payments import PayTrouble, Progress
+from cluster.features.channels.host.log.members import Members
+from cluster.features.channels.protocol.clients.payments import PayTrouble, Progress
 from cluster.protocol.records.log import NO_WALLET
 from cluster.signer.judge.profiles import Texts
 from cluster.signer.node.owner_commands import Freeze, Thaw

@@ -10,11 +10,11 @@ from worlds.node_logs import requests_of
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster, chain_section
 from worlds.paying_host import Payers
 
-from cluster.features.channels.protocol.loop_returns import ShowReturn, takers
-from cluster.features.channels.protocol.payments import PayTrouble
+from cluster.features.channels.protocol.clients.payments import PayTrouble
+from cluster.features.channels.protocol.members.loop_returns import ShowReturn, takers
 from cluster.signer.judge.profiles import Texts
 from lightning.preimages import hash_of
-from policy.judging.channel_tags import LOOP_OPEN, LOOP_RETURNED
+from policy.judging.lightning.channel_tags import LOOP_OPEN, LOOP_RETURNED
 
 OWED = 50_000
 

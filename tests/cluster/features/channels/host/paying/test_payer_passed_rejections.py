@@ -4,7 +4,7 @@
 from worlds.channel_members import Nodes, made
 from worlds.paying_host import Payers
 
-from cluster.features.channels.protocol.payments import Progress
+from cluster.features.channels.protocol.clients.payments import Progress
 from cluster.protocol.messages.kinds import Kind
 from cluster.signer.judge.profiles import Texts
 

@@ -7,7 +7,7 @@ from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.features.channels.host.paying import judging, sending
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.payments import PayTrouble, Progress
+from cluster.features.channels.protocol.clients.payments import PayTrouble, Progress
 from lightning.log.state import Part, Paying
 from lightning.onion.codes import Code
 

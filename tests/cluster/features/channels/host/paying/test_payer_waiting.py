@@ -7,15 +7,15 @@ import pytest
 from worlds.channel_members import HOST, OTHER
 from worlds.paying_host import LARGE_MSAT, Payers
 
-from cluster.coordinator.fitting import MISPLACED_ORDER
+from cluster.coordinator.signing.fitting import MISPLACED_ORDER
 from cluster.features.channels.host.paying import judging
 from cluster.features.channels.host.troubles import Trouble
-from cluster.features.channels.protocol.orders import Refused
-from cluster.features.channels.protocol.payment_orders import UNDECIDED, AskPayment
-from cluster.features.channels.protocol.payments import PayTrouble, Progress
-from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
+from cluster.features.channels.protocol.clients.payments import PayTrouble, Progress
+from cluster.features.channels.protocol.members.orders import Refused
+from cluster.features.channels.protocol.members.payment_orders import UNDECIDED, AskPayment
 from cluster.protocol.messages.codec import open_message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.spending.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.protocol.requests.request_store import Purpose, Quota
 
 

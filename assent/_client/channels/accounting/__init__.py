@@ -1,0 +1,1 @@
+"""Books what moved through channels, and deletes old history."""

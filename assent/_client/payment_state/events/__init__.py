@@ -1,0 +1,1 @@
+"""A wallet's log of events, and what finds the changes that belong in it."""

@@ -1,0 +1,1 @@
+"""The state machine of payments: pure functions of their records and of the chain."""

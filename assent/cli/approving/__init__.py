@@ -1,0 +1,1 @@
+"""The commands that approve, reject or explain a request, or allow payments in advance."""

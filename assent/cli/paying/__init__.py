@@ -1,0 +1,1 @@
+"""The commands that have a transaction signed: `pay`, `sign` and `psbt`."""

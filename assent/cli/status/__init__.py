@@ -1,0 +1,1 @@
+"""`assent status`, and the lines that it prints for each feature."""

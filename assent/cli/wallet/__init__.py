@@ -1,0 +1,1 @@
+"""The commands that create, list, import and move wallets, and show their addresses."""

@@ -1,0 +1,1 @@
+"""Benchmarks of signatures and proofs, against the bare calls of libsecp256k1."""

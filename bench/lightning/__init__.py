@@ -1,0 +1,1 @@
+"""Benchmarks of channels, forwards and the paywall."""

@@ -1,0 +1,1 @@
+"""Benchmarks of a client's wallet, commands and state store."""

@@ -1,0 +1,1 @@
+"""Benchmarks of nodes and coordinators, alone and as a cluster."""

@@ -1,0 +1,1 @@
+"""The requests and replies of a control socket, and the proof that each verb needs."""

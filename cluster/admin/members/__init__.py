@@ -1,0 +1,1 @@
+"""Shows the cluster's members and the open changes to them, and takes an owner's replies."""

@@ -1,0 +1,1 @@
+"""Describes signing requests and drafts for whoever must approve them."""

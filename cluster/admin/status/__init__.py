@@ -1,0 +1,1 @@
+"""Summarises a node for its status, its notifications and the phone app."""

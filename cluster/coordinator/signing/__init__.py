@@ -1,0 +1,1 @@
+"""Takes a request to its signature: asks nodes and approvers, chooses the signers, and aggregates."""

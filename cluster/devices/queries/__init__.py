@@ -1,0 +1,1 @@
+"""One question of a device and its answers: searches of the cluster, and calls to a host or a wallet service."""

@@ -1,0 +1,1 @@
+"""Audit rule N4, that spending stayed within the policies, with a model of budgets of its own."""

@@ -1,0 +1,1 @@
+"""Takes other people's payments from one channel to another, and lists what they earned."""

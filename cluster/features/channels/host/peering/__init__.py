@@ -1,0 +1,1 @@
+"""What the host keeps at the members about peers and fellow members: aliases, addresses and notes."""

@@ -1,0 +1,1 @@
+"""What the host does after a loss or a change: of its own role, of a member's records, or of the members."""

@@ -1,0 +1,1 @@
+"""A member's verdicts on money that moves through channels: payments, receipts and forwards."""

@@ -1,0 +1,1 @@
+"""What a member keeps beside the log, and whether it can rely on its disk."""

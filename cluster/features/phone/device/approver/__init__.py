@@ -1,0 +1,1 @@
+"""The phone of an approver, who signs approvals and holds no share."""

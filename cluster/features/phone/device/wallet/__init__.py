@@ -1,0 +1,1 @@
+"""Balance, drafts, payments and invoices, which a phone or the dashboard asks of the wallet service and checks."""

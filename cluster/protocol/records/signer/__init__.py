@@ -1,0 +1,1 @@
+"""The bodies of the records that a node stores beside its journal: time, freezes, payees and what it saw of peers."""

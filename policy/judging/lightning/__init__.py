@@ -1,0 +1,1 @@
+"""The rules for channels, and for payments, forwards and loop outs through them."""
