@@ -326,7 +326,7 @@ def test_a_node_needs_no_request_to_apply_it():
 
 
 def test_a_large_batch_takes_several_statements_and_one_release(monkeypatch):
-    monkeypatch.setattr("cluster.devices.person_requests.MAX_PAYEES", 1)
+    monkeypatch.setattr("cluster.devices.approver.person_requests.MAX_PAYEES", 1)
     firm = Firm()
     first = firm.refused(psbt=draft(firm.wallet, (STRANGER, 5_000), (OTHER, 5_000)))
     assert len(firm.kept("node1")) == 2
