@@ -1,4 +1,9 @@
-"""`assent.Wallet`: one wallet of a client's data directory, for programs. docs/reference/python.md is the guide."""
+"""`assent.Wallet`: one wallet of a client's data directory, for programs. docs/reference/python.md is the guide.
+
+A payment is named by its key, whole id or whole txid, since with prefixes the unknown key `1042` could cancel another
+payment. A payee is never looked up as a label, so that a customer's text cannot name one of the owner's payees. A
+read raises if the sync fails, since a program would not notice a warning.
+"""
 
 from __future__ import annotations
 

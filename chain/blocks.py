@@ -3,6 +3,8 @@
 Scripts, fees and signature operation counts are not checked. We rely on the header's proof of work for those.
 btclib's block parser is not used: it checks more, but is over ten times slower and accepts a block stripped of
 its witnesses.
+
+This parser would reject some blocks from before SegWit, so mainnet's checkpoint must stay above height 481,824.
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@ Bitcoin Core sends no reply when it rejects a transaction, so we request the tra
 serves or announces it. That needs a separate connection with relay on, because Core ignores `getdata` for
 transactions if `relay=0`. Core serves a new transaction only after its next round of announcements, five
 seconds later on average.
+
+A hostile peer can serve a transaction without relaying it, so only a confirmation is proof. Transactions that share a
+connection show the peer that they have one sender. Separate connections would hide little, since they would reach the
+same peers within seconds. Two wallets never share one.
 """
 
 from __future__ import annotations

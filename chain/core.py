@@ -1,6 +1,9 @@
 """A chain backend that uses Bitcoin Core's RPC. The node may be pruned, and a block filter index is optional.
 
 Nothing is stored in Bitcoin Core: no wallet is needed, created or changed there.
+
+The node's headers are verified, but it can lie about the blocks that it has pruned. A payment that was mined in such
+a block is recognised only by its unspent change, or by a descendant's.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Connects to Bitcoin nodes with encryption (BIP 324), and decides when to do without it."""
+"""Connects to Bitcoin nodes with encryption (BIP 324), and decides when to do without it.
+
+A node that the owner named is reached in the clear at once. With a public node, a sync falls back only after several
+failed handshakes, and the broadcast of an ordinary payment never does. An urgent broadcast, such as a rescue or a
+channel's claim, falls back at once, since whoever blocks the handshake may be the adversary.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 A Taproot signature commits to the amount and script of every input (BIP 341), so a previous transaction proves
 nothing more. For a coin received in a large batch payment it takes about 60 kB.
+
+A node therefore cannot detect a wrong amount, but the resulting signature is useless.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""Makes a client's acts wait until its state store holds the records behind them. Without a store, nothing waits."""
+"""Makes a client's acts wait until its state store holds the records behind them. Without a store, nothing waits.
+
+Some claims need a fresh answer, to a write that began after the question: "withdrawn", "revoked", "not paid", and a
+process's first act. A deposed or restored writer could otherwise make them without writing anything. Nobody waits
+under the client's lock, or a rescue would wait too. After a timeout the outcome is `pending`, since the record can
+still take effect.
+"""
 
 from __future__ import annotations
 

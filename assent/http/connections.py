@@ -2,6 +2,8 @@
 
 uvicorn's own server accepts without limit, and has no deadline for a request's headers or for the reading of a reply.
 So this module accepts the connections, and gives each to uvicorn's HTTP/1.1 protocol.
+
+uvicorn does not document that class, so its version is held to one minor release.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Answers the signed requests of phones and of nodes' owners, at the client that serves them."""
+"""Answers the signed requests of phones and of nodes' owners, at the client that serves them.
+
+A device may label only the addresses that it was handed lately, so that a stolen one cannot rewrite the history.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Scans for the client's commands and for the service's other threads, which so share one Electrum subscription."""
+"""Scans for the client's commands and for the service's other threads, which so share one Electrum subscription.
+
+To find a deposit that the server never announces, the service also fetches all histories in turn. A full turn takes
+at least 4 hours for 2,000 addresses and 3 days for 10,000. `assent rescan` does not wait for it.
+"""
 
 from __future__ import annotations
 

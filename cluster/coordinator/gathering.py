@@ -1,4 +1,7 @@
-"""Decides when a coordinator that has started or slept has received the stops that it missed."""
+"""Decides when a coordinator that has started or slept has received the stops that it missed.
+
+Until then it tells no node that it has caught up, since it may lack a stop itself.
+"""
 
 from __future__ import annotations
 

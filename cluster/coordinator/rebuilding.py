@@ -4,6 +4,9 @@ Each node lists its wallets and requests, and the coordinator fetches the missin
 verified: a wallet by its members' acknowledgements, a request by its client's signature, a reply by its
 approver's signature, and a result by finalising the transaction. A node that floods the coordinator gets no
 extra queries, and can make it store only what an enrolled client signed, within that client's quota.
+
+Complaints and the history of failed requests are not restored. Nor is a key generation that reached its second
+message, because only the coordinator had all messages.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Tracks the wallet services on other machines that take calls, and exchanges calls and replies with them.
 
 All processes of a client share its key. A service is therefore known by its boot id too, and each call names one.
+
+If several services of a client offer themselves, the one whose log has the most takeovers gets the calls, because an
+old writer may not know of a takeover yet.
 """
 
 from __future__ import annotations

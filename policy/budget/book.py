@@ -5,7 +5,7 @@ A signed spend can confirm at any time, so its entry ("booking") is kept. Two sp
 both confirm. To avoid charging a fee bump twice, each booking is filed under exactly one of its outpoints, and
 a total counts only the largest booking under each outpoint. Totals never undercount: spends that can all
 confirm share no coin, so they are filed under different outpoints and each counts in full. The same holds for
-any subset of the spends (per recipient, requesting client or grant).
+any subset of the spends (per recipient, requesting client or grant). A spend with several rivals may be overcounted.
 
 A book may omit old spends. Its totals are then correct only for windows, grants and intents that include no
 omitted spend. It looks up earlier payees and replaced spends through `Older`.

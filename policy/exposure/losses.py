@@ -12,6 +12,8 @@ address and may control every client. Each payment goes to one destination class
 manual approvals. Limits per initiator do count against a token's thief.
 
 The plan pays no fees. What a thief can burn in fees, also by paying the wallet itself, is bounded separately.
+
+Recovery leaves and the refunds of open swaps are not counted either.
 """
 
 from __future__ import annotations

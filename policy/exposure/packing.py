@@ -61,8 +61,8 @@ def rotate(capacities: Sequence[int], needed: int) -> tuple[int, tuple[tuple[fro
     circle, so each satoshi gets `needed` different signers. Satoshis between neighbouring arc ends have the
     same signers, so len(capacities) payments suffice.
 
-    With n-f honest signers of capacity floor(G * (t-f) / (n-f)) each and t-f needed, T <= G
-    (docs/internals/policy.md).
+    With n-f honest signers of capacity floor(G * (t-f) / (n-f)) each and t-f needed, T <= G,
+    which is the limit for the whole wallet.
     """
     if needed <= 0:
         raise ValueError("at least one signer is needed")

@@ -2,6 +2,8 @@
 
 The answers come from the real judge (`policy.linting.attempts`). They hold for the members as they are, without a
 recovery from a seed phrase or a change of members, and while a coordinator runs.
+
+A rescue is no way to pay, because it ends the wallet.
 """
 
 from __future__ import annotations

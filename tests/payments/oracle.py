@@ -1,6 +1,18 @@
 """Judges a client by what was really stored, received and mined. It calls none of the product's rules.
 
-Each failure's message starts with the invariant of docs/internals/payments.md that was broken.
+Each failure's message starts with I and the number of the invariant that was broken.
+
+While reorgs are shorter than 6 blocks, these invariants hold:
+
+1. At most one paying attempt of a payment, and of the payments that it replaces, is mined.
+2. Every request has a record.
+3. A final result never changes.
+4. We never broadcast a stopped payment.
+5. The status `broadcast` needs evidence.
+6. A coin has one reservation, which ends with its payment.
+7. With honest peers, an open payment advances unattended.
+8. No address is handed out twice; after a lost record log, none that the chain shows as paid.
+9. A revoked token causes no further request, except to cancel a payment, or if the owner bumps it.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 # tier: all
-"""The invariants of docs/internals/payments.md hold for the product's own payment code under random histories.
+"""The invariants of `payments.oracle` hold for the product's own payment code under random histories.
 
 `ASSENT_PAYMENT_HISTORIES` sets the number of histories, and `ASSENT_PAYMENT_SEED` selects other ones. With `-s`, the
 tests print in how many histories each situation came up.

@@ -1,4 +1,4 @@
-"""Each row of the status table and of the repeat table in docs/internals/payments.md."""
+"""Each way to a status of a payment, and what a repeated order means in each status."""
 
 import pytest
 from payments.history import ASK, Env

@@ -115,7 +115,7 @@ def _cost(scope: Scope, booking: Booking) -> int | None:
 
 @dataclass
 class SlowBook:
-    """A direct implementation of the conflict rule in docs/internals/policy.md."""
+    """A direct implementation of the rule by which `policy.budget.book` counts conflicting spends."""
 
     entries: list[tuple[Booking, OutPoint]] = field(default_factory=list)
 

@@ -192,7 +192,7 @@ class Rosters:
             yield from self._stalled(name)
 
     def _is_split(self, histories) -> bool:
-        """Return True if a compromised quorum has made two rivals final, a known cost (docs/internals/members.md)."""
+        """Return True if a compromised quorum has made two rivals final, which no rule can prevent."""
         finals = [history.final for history in histories]
         are_rivals = any(not a.follows(b) and not b.follows(a) for a in finals for b in finals)
         return are_rivals and len(self.forger.evil) > len(self.world.node_names) // 2

@@ -20,6 +20,10 @@ From seed 33 on, every third one also asks for proofs (BIP 322).
 
 Seeds that change the roster (`rosters.py`) have fewer requests. Of those that change the nodes (`reshares.py`), half
 have a cheating node and coordinator, and every tenth begins with two rival share links.
+
+Every run must show that a rollback is detected if a reachable honest peer knows better, that one more honest request
+is signed once the faults end, and that the audit blames no honest party. Disk faults are left to tests with real
+processes.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Ends a random history: all is well again, and the owners finish what they began.
 
-They propose something new only for a reason that docs/internals/resharing.md gives. Any other stall is a violation.
+They propose something new only where a change can stall by design. Any other stall is a violation.
 """
 
 from __future__ import annotations

@@ -182,7 +182,14 @@ class WatchedJudge:
 
 @dataclass
 class Watch:
-    """Checks the invariants of docs/internals/one-signature.md across all machines and restarts."""
+    """Checks the invariants of signing across all machines and restarts.
+
+    - A nonce is used in at most one session, and an external signer's nonce in at most one request.
+    - A partial signature is stored before it is sent, and the same order gets the same bytes.
+    - One request id never yields two transactions, although it may yield two valid signatures of one.
+    - A budget counts a spend once, and a timeout never refunds it.
+    - Nothing is signed without a policy check at that moment.
+    """
 
     sessions_of_nonce: dict[tuple[str, bytes], bytes] = field(default_factory=dict)
     requests_of_nonce: dict[tuple[str, bytes], bytes] = field(default_factory=dict)

@@ -1,4 +1,8 @@
-"""Ask the first device which addresses a client that was added or enabled later, or a viewer, may hand out."""
+"""Ask the first device which addresses a client that was added or enabled later, or a viewer, may hand out.
+
+A client that has not heard of the newcomer would run past any reserved range, and only it knows which indexes it has
+used. So a newcomer hands out nothing until the first client has signed its lane and a starting index.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +91,7 @@ def _given(party: Party, call: ServiceCall) -> LaneGiven:
     answer = _answer(party, call)
     if isinstance(answer, Failed) and answer.code == "reads-only":
         raise StateError(
-            "the first client lets other devices only read; see `assent pages addresses`",
+            "the first client lets other devices only read; see `assent pages payments`",
             code="no-address-lane",
         )
     if isinstance(answer, Failed):

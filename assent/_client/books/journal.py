@@ -1,4 +1,7 @@
-"""Lists the rows of a wallet's books in order, holding one block's transactions in memory at a time."""
+"""Lists the rows of a wallet's books in order, holding one block's transactions in memory at a time.
+
+The rows follow the chain's transactions and not the payments, so they add up by construction.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,8 @@
 The file normally decides, and the log follows when the service starts. After the log was replaced, the log decides
 once, and the file follows. `webhooks.stale` marks that time, and lists the entries that the file had when it began, so
 that the owner's later edits still count.
+
+Delivering from the log alone would keep the owner from removing a webhook by editing the file.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Chooses a client's change address among those that the nodes count as the wallet's own (`taproot.OWN_INDEXES`)."""
+"""Chooses a client's change address among those that the nodes count as the wallet's own (`taproot.OWN_INDEXES`).
+
+Once a client has used all of its own, it reuses the one that has been empty longest. That links two payments on the
+chain, but hides no coin. Indexes go by the client's position in its present roster, so that every client can always
+pay. Two clients in different epochs may therefore use the same one.
+"""
 
 from __future__ import annotations
 

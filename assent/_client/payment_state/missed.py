@@ -1,4 +1,9 @@
-"""Recognises the spends that a later copy of this client has made, and returns the records that hold it."""
+"""Recognises the spends that a later copy of this client has made, and returns the records that hold it.
+
+It knows such a spend by its change at this client's indexes, and a request by its signature. A held payment gets no
+draft, request, first broadcast or final result, but bumps and cancellations pass. What pays the owner, such as a
+rescue or a refund, is never held.
+"""
 
 from __future__ import annotations
 

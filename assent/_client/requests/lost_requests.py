@@ -1,4 +1,8 @@
-"""Finds the requests that this client's key has signed and that its log lacks, as after a restore from a backup."""
+"""Finds the requests that this client's key has signed and that its log lacks, as after a restore from a backup.
+
+It asks every coordinator, since the first to answer may be a spare that has seen nothing. It stops at the first page
+that has nothing new, so an intact client fetches one page.
+"""
 
 from __future__ import annotations
 

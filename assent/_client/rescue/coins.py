@@ -1,4 +1,9 @@
-"""Sorts a wallet's coins for a rescue, by who or what could hold up a transaction that spends them."""
+"""Sorts a wallet's coins for a rescue, by who or what could hold up a transaction that spends them.
+
+A payee can pin an unconfirmed payment, a sender can replace a deposit, and a policy can freeze a coin. Each group
+gets its own transaction, so that none of them delays the other coins. A repeat keeps an open transaction while its
+coins belong together, so that a new deposit cannot void its approvals or restart its delay.
+"""
 
 from __future__ import annotations
 

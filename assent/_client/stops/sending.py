@@ -1,4 +1,8 @@
-"""Signs a client's revocations and withdrawals, and waits briefly for the nodes to have them."""
+"""Signs a client's revocations and withdrawals, and waits briefly for the nodes to have them.
+
+The record in the client's log acts at once and needs no key. The statement is derived from it, so a client also signs
+its stops again under a new key. One that reached no coordinator is lost with the log.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Gives a request the tags by which nodes know its token and its payments (docs/internals/tags.md)."""
+"""Gives a request the tags by which nodes know its token and its payments (docs/internals/payments.md).
+
+A payment's tag is 16 bytes of an HMAC of its idempotency key, so that nodes cannot guess keys, or else its id. A
+cancellation, rescue, refund, consolidation, funding or part of a move has no tags, so that none can block it. Nodes
+and coordinators can tell which requests share a token or a payment.
+"""
 
 from __future__ import annotations
 

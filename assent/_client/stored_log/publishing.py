@@ -1,4 +1,7 @@
-"""Writes a client's whole log to a store that is new, or that has lost records."""
+"""Writes a client's whole log to a store that is new, or that has lost records.
+
+The head object lists no record until the last write, so that no standby can take a part of the log.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Adds to a client's record log all that so far is only in the other files of its data directory."""
+"""Adds to a client's record log all that so far is only in the other files of its data directory.
+
+A client that has only its log, its keys and config.yaml must be able to go on. Events, deliveries and caches start
+anew on another machine, and the rest of service.yaml stays behind, since it can name commands and files.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Compares a client's log with its state store before a process uses it."""
+"""Compares a client's log with its state store before a process uses it.
+
+If the store has records that the local log lacks, this directory takes that log and becomes a standby. It stays the
+writer only if the store's last `writer` record is its own, for this machine and path, since it was then restored in
+place. A copy that lacks no record cannot be told from a moved directory, so whichever writes first goes on.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@ token nor widen one.
 A running service does not read the record log for each request. It reads the small file `tokens.stamp`, which is
 replaced under the client's lock before any record about a token is added. That file also lists the revoked tokens, so
 a revocation outlasts a crash before its record, an older copy of the log, and a snapshot that leaves the record out.
+
+A token has 256 random bits, so one hash protects it without a slow key derivation.
 """
 
 from __future__ import annotations

@@ -1,6 +1,11 @@
 """Number the crossings of the air gap in a set-up. Both sides read the number off the bundle, so they agree.
 
 The numbers only guide the owner; no check relies on them.
+
+A set-up has 12 crossings, in six round trips: the signer's commitment, its opening, its approval, ChillDKG's first
+message, its signature of the transcript, and its acknowledgement. Each bundle depends on the answer before it.
+Merging the third and fourth would mean signing under a roster that is not approved yet, and ChillDKG assumes that the
+host keys are already authenticated.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Find a device's parties, and ask each one's process for its status through the control socket."""
+"""Find a device's parties, and ask each one's process for its status through the control socket.
+
+Reading from outside gives a signer no listener and no library, and shows a hung process as down.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 The roster lists that client from the start, and its key derives from the node's seed. But it gets a data directory
 only on its owner's command. Until then the first device tracks all payments, and so recognises every repeat.
+
+No command falls back to it by itself. The first device may have accepted a request that it did not answer, and
+idempotency keys belong to one client, so a silent fallback could pay twice.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Decides when a state that comes and goes, such as an alarm or a silent peer, has lasted long enough to be told."""
+"""Decides when a state that comes and goes, such as an alarm or a silent peer, has lasted long enough to be told.
+
+A condition ends only after it has been absent for a time in which it could have been seen. Otherwise every restart
+would end and repeat each alarm.
+"""
 
 from __future__ import annotations
 

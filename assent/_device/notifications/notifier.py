@@ -1,4 +1,8 @@
-"""The notifier's loop. It only reads the other processes' control sockets, so no destination can delay them."""
+"""The notifier's loop. It only reads the other processes' control sockets, so no destination can delay them.
+
+It is a process of its own because a node must not fork while it has nonces, and because it parses strangers' replies
+and runs programs, which nothing with a key should do.
+"""
 
 from __future__ import annotations
 

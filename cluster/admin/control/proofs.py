@@ -17,7 +17,7 @@ __all__ = ["Challenges", "proof_message", "proof_of"]
 Request = Mapping[str, object]
 Facts = dict[str, object]
 
-PROOF_DOMAIN = b"assent/owner/v1\x00"
+PROOF_DOMAIN = b"assent/owner/v1\x00"  # neither this nor the tag of messages may be a prefix of the other
 
 CHALLENGE_LIFE_MS = 120_000
 """The lifetime of a challenge: just long enough for the passphrase's key derivation on a slow machine."""

@@ -9,6 +9,9 @@ If one node refuses to sign with another, the two are kept apart as long as some
 honest nodes form such a quorum, so it is found even if each of them distrusts several others.
 
 A retiring node is chosen only if the others form no quorum, and never with a node that would refuse it.
+
+Plain ROAST has no timeouts, and would exclude an honest node for good if that restarted. The bound of n-t+1 needs
+clocks within 15 s, or a malicious node can send nonces that the coordinator accepts and a signer sees as expired.
 """
 
 from __future__ import annotations

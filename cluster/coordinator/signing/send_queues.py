@@ -2,6 +2,9 @@
 
 Each node has one queue and one window for each `Traffic`, so no kind of work waits behind another. Within a queue the
 parties take turns, so no client's requests wait behind another's.
+
+A connection delivers in order, so without these a freeze would wait behind everything that was sent before it. A
+client can call any request a rescue. That gains it no approval, and only a share of the urgent window.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A note is only its node's claim. So a policy counts as ready only if a ready text with those choices has its digest,
 and callers read the choices from that rebuilt policy. `ready_texts` has each ready policy's file, by name.
+
+The text of a ready policy must therefore stay in the code once it is released.
 """
 
 from __future__ import annotations

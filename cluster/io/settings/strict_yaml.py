@@ -4,7 +4,7 @@ The subset has mappings, lists and single-line scalars: `true`, `false`, decimal
 It rejects anchors, aliases, tags, merges, directives, floats, octals, `yes`, `on`, duplicate keys, tabs and
 invisible characters. Size, depth and the number of values are checked before they use resources. The tree is
 built from parser events, so there is no recursion and no object construction. The parser is libyaml, and input
-that PyYAML's pure-Python parser would read differently is rejected (docs/internals/policy.md).
+that PyYAML's pure-Python parser would read differently is rejected, so that a policy has one meaning.
 """
 
 from __future__ import annotations

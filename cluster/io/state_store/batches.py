@@ -1,4 +1,8 @@
-"""The format of a node's remote backup: records grouped in numbered batches, plus one summary ("head") object."""
+"""The format of a node's remote backup: records grouped in numbered batches, plus one summary ("head") object.
+
+Each write replaces the growing last batch and the head object together, on condition of their versions. A second
+writer therefore causes a conflict.
+"""
 
 from __future__ import annotations
 

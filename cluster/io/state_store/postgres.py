@@ -2,6 +2,9 @@
 
 A read can show rows that the synchronous replica lacks. The answer to a write, even to an empty one or as a
 VersionConflict, proves that the replica has everything that this server showed before it.
+
+Default privileges separate the roles, so an administrator installs no row policies. The system's libpq is used, so
+that it and its OpenSSL get the system's security updates.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The statements of the PostgreSQL state store, and their binary arguments. `{table}` is the role's own table."""
+"""The statements of the PostgreSQL state store, and their binary arguments. `{table}` is the role's own table.
+
+A write first rewrites the store's row with the empty key, which orders concurrent writers. An advisory lock would not
+do, since any role can take it.
+"""
 
 from __future__ import annotations
 

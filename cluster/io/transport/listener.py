@@ -1,4 +1,8 @@
-"""The listening socket of a coordinator, or of a channel wallet's member, to which known parties connect."""
+"""The listening socket of a coordinator, or of a channel wallet's member, to which known parties connect.
+
+libzmq never closes the connection of a revoked key, so such a peer stays connected and is ignored. A client's
+commands and its service share one key, so each of their processes picks out its own replies.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""A node's connections to the other members of its channel wallets: one to each that listens, and its own port."""
+"""A node's connections to the other members of its channel wallets: one to each that listens, and its own port.
+
+Every member stays connected to every listener, because the host may be hiding a duty from it. Not all must listen,
+since most home connections have no open port.
+"""
 
 from __future__ import annotations
 

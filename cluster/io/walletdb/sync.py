@@ -2,6 +2,12 @@
 
 A rescan only adds. A transaction stays confirmed for as long as its block is in the best chain, so an interrupted
 rescan, a pruned node or a server that hides something loses no history. Several processes may sync at once.
+
+A late creation date would hide coins, so a recovery, an import and a plain rescan start at the checkpoint, whatever a
+backup says.
+
+A deposit that is still unconfirmed 6 blocks after the tip that a reorg replaced is reverted. It and its descendants
+then neither create nor spend coins, unless it is mined again.
 """
 
 from __future__ import annotations

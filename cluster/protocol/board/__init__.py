@@ -1,1 +1,1 @@
-"""The board: the signed statements that all machines keep and pass on (docs/internals/board.md)."""
+"""The board: the signed statements that all machines keep and pass on (docs/internals/members.md)."""

@@ -36,7 +36,7 @@ _NAMED_BYTES = 400
 
 
 class SafeClock(Protocol):
-    """A node's clock, which knows how much time has safely passed (docs/internals/time.md)."""
+    """A node's clock, which knows how much time has safely passed (`policy.budget.elapsed`)."""
 
     @property
     def corrections(self) -> Corrections:

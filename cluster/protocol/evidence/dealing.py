@@ -2,6 +2,9 @@
 
 A statement's topic is a hash of the old share epoch, the new holders and the threshold. It is judged only by an
 attempt with that topic, so other links, or a statement of another attempt or key, convict nobody.
+
+An honest party may deal again after a restore, choose dealers again after losing its database, or be accused falsely.
+None of that convicts it. But a node whose rollback nobody detects can sign two transcripts.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Derives all of a node's secret keys from one seed.
 
-Each key is HKDF-SHA256 of the seed under a label of purpose, network and index, so no key serves two purposes
-and each can be rotated separately. `Seed.wipe` clears our own buffer. Copies that Python made may remain until
-the process exits.
+Each key is HKDF-SHA256 of the seed under a label of purpose, network and index, so no key serves two purposes.
+A label must never change, since seed phrases on paper depend on it. `Seed.wipe` clears our own buffer. Copies that
+Python made may remain until the process exits.
 """
 
 from __future__ import annotations

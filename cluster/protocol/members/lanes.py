@@ -1,8 +1,11 @@
 """Give each client and viewer its receiving addresses, whatever the epoch.
 
 The clients of the first roster share all indexes, except the reserve clients, which wait for `assent client enable`.
-Those and later parties get parts of the first client's, and a part is never given to anybody else
-(docs/internals/addresses.md).
+Those and later parties get parts of the first client's, and a part is never given to anybody else.
+
+The first client keeps a quarter of its lane once it knows of another party, and the rest is divided again and again.
+Every lane must stay within one gap limit, so that a recovery finds all deposits. There are therefore lanes for only
+11 newcomers, successors included, and later ones can only read and pay.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The verified share links of each key, and which of their share epochs counts.
 
 Links can have rivals, since a member can sign late. The epoch with the highest number counts, unless it forks
-behind a final one (docs/internals/resharing.md).
+behind a final one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Messages by which a node fetches headers, block proofs and blocks from a coordinator (docs/internals/oracles.md).
+"""Messages by which a node fetches headers, block proofs and blocks from a coordinator.
 
 The node trusts nothing in them. An answer has the session id of its query. Hashes are in internal byte order.
 """

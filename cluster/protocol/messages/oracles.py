@@ -1,4 +1,4 @@
-"""Messages between nodes and UTXO oracles, which a coordinator routes (docs/internals/oracles.md).
+"""Messages between nodes and UTXO oracles, which a coordinator routes.
 
 A query and its answer each travel twice, to the coordinator and from it. Only the oracle's signature inside an
 answer is trusted. Hashes are in internal byte order.

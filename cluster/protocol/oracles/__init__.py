@@ -1,1 +1,1 @@
-"""What UTXO oracles sign, and the rules by which a node believes it (docs/internals/oracles.md)."""
+"""What UTXO oracles sign, and the rules by which a node believes it (docs/internals/records-and-time.md)."""

@@ -1,4 +1,9 @@
-"""Attestations of blocks, in the bytes of the crate txoo. All hashes are in internal byte order."""
+"""Attestations of blocks, in the bytes of the crate txoo. All hashes are in internal byte order.
+
+An attestation is the block hash (32), height (4), filter header (32), time in seconds (8) and a signature of their
+SHA-256 (64), with little-endian numbers. The filter header chains the hashes of the oracle's filters from its own
+first block. BIP 158's filters would not do, because nobody signs them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Makes and checks the proof of what one block does to a wallet. Hashes are in internal byte order."""
+"""Makes and checks the proof of what one block does to a wallet. Hashes are in internal byte order.
+
+A proof has a Merkle branch for each of the wallet's transactions, and no coin may match the attested filter unless
+one of them spends it. No filter shows a deposit that is left out, so the balance is a lower bound.
+"""
 
 from __future__ import annotations
 

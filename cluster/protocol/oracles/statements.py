@@ -1,4 +1,8 @@
-"""Signs and verifies coin statements, and finds what k of them agree on."""
+"""Signs and verifies coin statements, and finds what k of them agree on.
+
+Each query has a random challenge, and a statement's age counts from that query, so no oracle's clock matters. Of m
+oracles, k liars can deceive a node, and m-k+1 silent ones can stop it.
+"""
 
 from __future__ import annotations
 

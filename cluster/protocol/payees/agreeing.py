@@ -1,4 +1,8 @@
-"""Lets a device without a share say who is paid, from what two nodes have signed. One of them may be stolen."""
+"""Lets a device without a share say who is paid, from what two nodes have signed. One of them may be stolen.
+
+With only one node online, no payee is therefore confirmed. The verdicts also tell a client or coordinator whether an
+address that it names is listed or was paid.
+"""
 
 from __future__ import annotations
 

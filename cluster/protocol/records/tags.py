@@ -1,4 +1,4 @@
-"""Records about the tags of payments (docs/internals/tags.md)."""
+"""Records about the tags of payments (docs/internals/payments.md)."""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 Memory holds the open payments, and one row for each payee and minute of those that were paid within a budget's
 window. Each snapshot is followed by a record of the rows since the last one, so start-up reads no single payment
 that has ended. The record index finds those by payment hash, intent and payee.
+
+These bookings are outside the budget ledger, which cannot lower an entry. One is lowered only when the channel log
+certifies the end of exactly this payment, since the host can end another under the same id.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Keeps a node's policy clock, and restores it from the records (docs/internals/time.md)."""
+"""Keeps a node's policy clock, and restores it from the records."""
 
 from __future__ import annotations
 

@@ -26,8 +26,8 @@ def pages(capsys):
         ("start", "docs", "start/README.md"),
         ("security/", "docs", "security/README.md"),
         ("policy", "docs", "reference/policy.md"),
-        ("internals/policy", "docs", "internals/policy.md"),
-        ("../internals/policy.md", "docs", "internals/policy.md"),
+        ("internals/signing", "docs", "internals/signing.md"),
+        ("../internals/signing.md", "docs", "internals/signing.md"),
         ("air-gapped-signer", "docs", "guides/air-gapped-signer.md"),
         ("recover#a-heading-that-is-gone", "docs", "guides/recover.md"),
         ("inheritance", "docs", "guides/inheritance.md"),
@@ -45,7 +45,7 @@ def test_a_name_prints_its_file(name, folder, file, pages):
 
 @pytest.mark.parametrize(
     ("name", "other"),
-    [("policy", "internals/policy"), ("inheritance", "inheritance.yaml"), ("phone", "--search phone")],
+    [("security", "security/README"), ("inheritance", "inheritance.yaml"), ("phone", "--search phone")],
 )
 def test_the_other_one_is_named(name, other, capsys):
     assert run(["pages", name]) == 0

@@ -1,6 +1,19 @@
 """`make simulate-channels SEEDS=1-1000`: run seeds in several processes, and list those that lose money or stall.
 
 `SEEDS=7` prints the story of one seed. Every seed from 100001 on has forwards.
+
+`WITHOUT=justice` takes one rule from the members, to show that some seed then fails. A seed takes about 0.65 s of
+CPU, or 0.25 s with forwards. Seeds 1 to 5,000 and 100,001 to 105,000 lose only fees and capped dust.
+
+The runs do not cover everything:
+
+- They have no sockets, oracles or change of members, computing takes no time, and channels are opened honestly.
+- While an HTLC is open there is at most one reorganisation or eviction, and members meet within 5 blocks of an
+  eviction. A second one can use up the 36 blocks of an exit.
+- A reorganised close is mined again or replaced, and never vanishes.
+- If a rollback leaves fewer than t honest members that can exit, the peer closes at once and shows its preimages.
+  Such a run shows that nothing is stolen, not that the members could get out.
+- Whatever the mempool keeps confirms within 3 blocks, even if it is pinned. Its minimum stays within 12 sat/vB.
 """
 
 import argparse

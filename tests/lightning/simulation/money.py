@@ -1,6 +1,10 @@
 """Counts the wallet's money after a run, from raw transactions and from what the outside world saw.
 
 It imports nothing of the product, and knows no commitment, balance or state.
+
+The wallet must end with its first balance and every invoice whose preimage it revealed, less each payment that
+reached its payee and was not proven failed. After a revoked commitment it must have the whole channel, or the peer's
+balance would hide an output that the penalty missed.
 """
 
 from dataclasses import dataclass, field

@@ -1,6 +1,18 @@
 """Counts the money by what the chain, the payees and the nodes saw, and compares that with what the client says.
 
-Each failure starts with the number of its promise in docs/internals/payments.md.
+Each failure starts with the number of the promise that was broken:
+
+1. A key or an invoice is paid at most once, by whatever way.
+2. "Paid" and "received" are true. A payment that is called unpaid but can still be paid says so.
+3. A frozen node signs and approves nothing new, except the rescue, a spend to the wallet itself that its owner
+   approves, and a channel's closes and claims.
+4. An approved rescue takes every confirmed coin that it may, and names what stays.
+5. A refused payment makes no allowed one fail, apart from the documented limits.
+6. A rejection or cancellation that was confirmed to its author holds, also at a machine that was off or restored.
+7. A client that has missed nothing is not held, a held client's owner can still pay, and a connected node catches up.
+
+The histories have no swaps, phones, closes of channels or node beside a client, and spend no coin of the channel
+wallet.
 """
 
 from collections import Counter

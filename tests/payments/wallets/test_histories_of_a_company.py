@@ -1,4 +1,4 @@
-"""The promises of docs/internals/payments.md hold with two clients, treasurers, and machines that are off or restored.
+"""The promises of `payments.wallets.oracle` hold with two clients, treasurers, and machines that are off or restored.
 
 `ASSENT_COMPANY_HISTORIES` sets the number of histories, and `ASSENT_PAYMENT_SEED` the number of the first. With `-s`,
 the test prints in how many of them each situation came up.

@@ -1,4 +1,4 @@
-"""The promises of docs/internals/payments.md hold in random histories of savings, a successor and a channel wallet.
+"""The promises of `payments.wallets.oracle` hold in random histories of savings, a successor and a channel wallet.
 
 `ASSENT_WALLET_HISTORIES` sets the number of histories, and `ASSENT_PAYMENT_SEED` the number of the first. With `-s`,
 the test prints in how many of them each situation came up.

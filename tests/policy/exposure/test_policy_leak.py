@@ -103,7 +103,7 @@ class Cluster:
         return True
 
 
-# The bound of docs/internals/policy.md.
+# The honest nodes' parts together stay within the wallet's limit.
 
 
 def limited(g: int, f: int) -> Profile:

@@ -1,6 +1,10 @@
 """Decides what a host's news proves about a payment. This module does no I/O.
 
 A payment is paid only by a preimage, and has failed only by the signatures of w members on exactly this payment.
+
+A request is made only after the host has answered a quote, because nobody but the members can end it. If they sign
+that it has lapsed, the payment is queued again. An end with a sum and no preimage, as after a forced close, stays
+pending for good.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """A wallet's events, in its database, from which a reader resumes with a cursor (docs/reference/events.md).
 
 `payment_events`, `deposit_events` and `leaf_events` decide what is logged.
+
+An event's number follows the clock, with a random gap. With consecutive numbers, a restored copy of the database
+would give a lost event's cursor, and so its `webhook-id`, to another event.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Logs what has changed in a wallet's payments and deposits, unless the state is only temporarily wrong."""
+"""Logs what has changed in a wallet's payments and deposits, unless the state is only temporarily wrong.
+
+Nothing that depends on the chain is reported while the tip is below the highest one seen, because a rescan, the
+middle of a reorg and a lagging backend all look like lost confirmations. A new epoch of the log omits what is final,
+because replaying every final deposit would flood receivers and risk crediting twice.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,22 @@
-"""What the records and the chain say about payments: their statuses, attempts and coins. This module does no I/O."""
+"""What the records and the chain say about payments: their statuses, attempts and coins. This module does no I/O.
+
+A payment's attempts are the transactions that pay, bump or cancel it. A stop ends a payment or an attempt for good,
+and only a cancellation may follow it. An attempt is viable while its inputs exist, no block conflicts with it and it
+is not stopped. It is dead once a conflicting transaction has 6 confirmations. The first status that fits applies:
+
+- `confirmed`: a paying attempt is in a block, even after a stop.
+- `cancelled`: after `cancel`, blocks conflict with all paying attempts.
+- `cancelling`: after `cancel`, a cancellation or a broadcast attempt is viable.
+- `withdrawn`: after `withdraw`, or any other `cancel`.
+- `failed`: after any other stop.
+- `broadcast`: the newest viable signed attempt has evidence of its broadcast.
+- `signed`: it has none.
+- `awaiting_approval`: a viable attempt is unsigned.
+- `queued`: there is no attempt yet, or none is viable.
+
+The last four are open, and a reorg can reopen a payment that has no stop. They and `cancelling` reserve coins. A
+result is final at 6 confirmations, or after a stop once every paying attempt is dead.
+"""
 
 from __future__ import annotations
 

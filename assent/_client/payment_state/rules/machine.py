@@ -1,4 +1,9 @@
-"""The state machine of payments: a pure function of their records, broadcast evidence, the chain and the time."""
+"""The state machine of payments: a pure function of their records, broadcast evidence, the chain and the time.
+
+A payment expires at its deadline only if no viable attempt was ever broadcast. If our own payment displaces its
+attempt, it is drafted again at the same rate. It fails with `conflict` if anything else does, or if the user chose
+its coins, and with `duplicate` if the payment that it replaces is mined after all.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Chooses the coins of a transaction, so that it conflicts with every attempt that must not be mined as well."""
+"""Chooses the coins of a transaction, so that it conflicts with every attempt that must not be mined as well.
+
+Two transactions conflict if they or their ancestors spend the same coin differently, so the change of a parent's
+replacement serves too. A bump adds only confirmed coins, and neither it nor a cancellation evicts a signed child that
+pays somebody.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Runs the wallet service's rounds in a command, for that command's payment only."""
+"""Runs the wallet service's rounds in a command, for that command's payment only.
+
+The command keeps that payment's lock even beside the service, so that a cancellation or a rescue never queues behind
+a busy or stuck service.
+"""
 
 from __future__ import annotations
 

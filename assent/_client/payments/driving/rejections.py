@@ -1,4 +1,8 @@
-"""Decides whether the rejection of an attempt's first broadcast stops it. This module does no I/O."""
+"""Decides whether the rejection of an attempt's first broadcast stops it. This module does no I/O.
+
+Only the first one can, since a peer may hold the transaction from an earlier broadcast. Even that leaves the attempt
+signed if time may cure the cause, such as an unconfirmed input, a full mempool or a timelock.
+"""
 
 from __future__ import annotations
 

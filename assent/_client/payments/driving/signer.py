@@ -1,4 +1,9 @@
-"""Turns attempts into signing requests, and the nodes' answers into stored verdicts. It never waits for the nodes."""
+"""Turns attempts into signing requests, and the nodes' answers into stored verdicts. It never waits for the nodes.
+
+A node's delay runs only while a request is open, so the first verdict `wait` is answered with a second request that
+lasts until day 7. The first stays open too, since a node that missed the second would otherwise restart its delay. A
+deadline that the user chose is never extended.
+"""
 
 from __future__ import annotations
 

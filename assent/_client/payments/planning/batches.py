@@ -3,6 +3,10 @@
 A batch is a payment of its own with its members' outputs, so the state machine and the driver treat it like any other.
 Members never join a batch later. If one leaves, or if the batch is too large for the nodes, smaller batches replace it
 under the conflict rule, so each remaining member is paid once whichever of them are mined.
+
+A payment with an intent is never batched. Nor is a retry that must conflict with an earlier attempt, because a
+payment replaces only one other. A signed batch is cancelled only by its own id, since a caller that names one payout
+does not expect a hundred to be undone.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Decides whether an order repeats a payment of its own wallet, and which stopped payment a new one replaces."""
+"""Decides whether an order repeats a payment of its own wallet, and which stopped payment a new one replaces.
+
+A new payment replaces the newest one with equal outputs that is stopped, unpaid and not yet replaced, or the one that
+`--replaces` names. With `--again` or a key of its own it is another bill, unless `--replaces` or a link's invoice
+names the old one. The old payment never counts as paying another bill.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 The state is kept in memory only. After a coordinator restart, the user imports the signers' answers again, and
 the online nodes are asked for their nonces again.
+
+An online node reserves one set of nonces for all quorums, and signs for only one. If one of two online signers fails
+after the order, the other's nonces are used up, which may cost a second round trip.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Only the last signer to choose its nonces can sign at once. Each earlier one holds 32 random bytes for each quorum,
 from which its share derives the same nonces again. They are never stored, and reveal nothing without the share.
+
+Nonces on disk, even a pool made in advance, would risk the share, since no file can detect a restore of the whole
+disk.
 """
 
 from __future__ import annotations

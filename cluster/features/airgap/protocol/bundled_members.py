@@ -1,4 +1,7 @@
-"""Chooses the links, proposals, votes and dealings for a bundle and its answer, and takes them from a bundle."""
+"""Chooses the links, proposals, votes and dealings for a bundle and its answer, and takes them from a bundle.
+
+A payment's bundle has no votes, because completing a link would restart the online nodes and wipe its nonces.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Follows a channel wallet by block proofs, from coordinators and fellow members, and gives its member the view."""
+"""Follows a channel wallet by block proofs, from coordinators and fellow members, and gives its member the view.
+
+A block whose filter matches comes whole, so that no preimage can be hidden. No filter shows that a coin was not
+created, so all blocks come whole while a peer's funding is unmined.
+"""
 
 from __future__ import annotations
 

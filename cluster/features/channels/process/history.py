@@ -1,4 +1,8 @@
-"""Deletes a member's or a coordinator's old records about channels in idle time (`keep_channel_history`)."""
+"""Deletes a member's or a coordinator's old records about channels in idle time (`keep_channel_history`).
+
+A record that may go holds only the hash of its content, so a deletion changes no hash, and a rollback is detected as
+before. Age only delays what the rules allow, so a wrong clock loses no promise.
+"""
 
 from __future__ import annotations
 

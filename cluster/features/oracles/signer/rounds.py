@@ -1,4 +1,7 @@
-"""Asks oracles for coin statements under fresh challenges, and keeps the newest ones that agree."""
+"""Asks oracles for coin statements under fresh challenges, and keeps the newest ones that agree.
+
+While answers differ, it waits a few seconds for the rest, or a liar could get a request refused by answering first.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """The file in which a newcomer keeps its plan and proposal until its link counts.
 
 It is empty from the creation of the data directory until the confirmation codes have been typed.
+
+The newcomer has no roster in its records until then, because records cannot be taken back if the proposal is
+withdrawn.
 """
 
 from __future__ import annotations

@@ -5,6 +5,13 @@ see their senders, but cannot forge them. Pairing messages stay hidden even from
 encrypted under the invitation's secret.
 
 The handshake and the framing never change, so that a phone of another release can still freeze.
+
+The gateway sends 32 random bytes. The phone returns its identity key and a signature over `assent/door/v1`, a zero
+byte, those bytes and the coordinator's identity key. On `/letters`, each later frame is a 64-byte signature and a
+message. A call has one request instead, and one reply.
+
+Commands show a phone only the fragment of a link, to be scanned inside the page, because whoever makes a whole link
+chooses the page that it opens. Invitations on test networks are the exception.
 """
 
 from __future__ import annotations

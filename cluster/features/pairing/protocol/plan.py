@@ -4,6 +4,11 @@ it.
 Each device sends a hash of 32 random bytes, receives the plan, and only then reveals the bytes. The codes are
 derived from the plan and all revealed bytes. An attacker who gives devices different plans must therefore guess
 the codes, once per command run. The chance is 2^-22, or 2^-33 if owners also compare the three shared words.
+
+Suppose that honest devices A and B got different plans, and A reveals first. Each plan has that device's own hash,
+and the attacker is bound by his. So when B reveals, all but B's bytes are fixed on both sides, and the codes match
+only by chance. This does not cover a machine that is cloned or rolled back before it reveals. Fixing the plan after
+the hashes, the ring of codes and the count of guesses are our own, and have had no outside review.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Tells an owner who can take the coins of a proposed wallet, and which loss would lock it.
 
 The sentences hold only our own words and validated names, so a peer cannot put a fake confirmation code in them.
+
+Who can spend everything follows from the charter and never from a policy, because enough shares sign without any.
 """
 
 from __future__ import annotations

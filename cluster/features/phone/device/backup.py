@@ -1,4 +1,8 @@
-"""A phone's encrypted backup, kept on the coordinator's machine. The passkey or the seed phrase decrypts it."""
+"""A phone's encrypted backup, kept on the coordinator's machine. The passkey or the seed phrase decrypts it.
+
+A malicious gateway can lose it or return an older policy, so a restored phone shows its limits and their date until
+its owner confirms them.
+"""
 
 from __future__ import annotations
 

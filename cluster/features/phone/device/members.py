@@ -1,4 +1,8 @@
-"""Changes of members on a phone: what its owner is shown, and how it learns of a new coordinator."""
+"""Changes of members on a phone: what its owner is shown, and how it learns of a new coordinator.
+
+Only the owner can bind the phone to another gateway, or a stolen first device could pose as its own successor. A
+second coordinator's gateway carries only messages, so that neither can hide a freeze.
+"""
 
 from __future__ import annotations
 

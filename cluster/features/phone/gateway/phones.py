@@ -1,4 +1,7 @@
-"""Runs the WebSocket gateway through which phones reach a running coordinator, alongside its main transport."""
+"""Runs the WebSocket gateway through which phones reach a running coordinator, alongside its main transport.
+
+It runs in the coordinator's process, because a separate one would have to hold a transport key for each phone.
+"""
 
 from __future__ import annotations
 

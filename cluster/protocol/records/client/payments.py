@@ -1,4 +1,4 @@
-"""A client's records of its payments. docs/internals/payments.md gives the rules that read them."""
+"""A client's records of its payments. `assent._client.payment_state` has the rules that read them."""
 
 from __future__ import annotations
 

@@ -3,6 +3,10 @@
 
 The wallet comes from a simulated key generation, and the links are made directly with the members' keys. The
 recovered nodes then sign a payment. `ASSENT_LARGE_RECOVERY=1` adds a 15-of-20 after 20 changes.
+
+With `-s`, this prints how backups grow. After 20 replacements, that of a 2-of-3 has 127 kB or 61 QR codes, and that
+of a 15-of-20 has 445 kB or 207. By extrapolation, the limit of 3 MiB holds 1,024 replacements in the first, and about
+330 in the second.
 """
 
 import os

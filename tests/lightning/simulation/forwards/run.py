@@ -1,4 +1,13 @@
-"""A run with forwards: an opening, an ending, and often one of the other plots between or after them."""
+"""A run with forwards: an opening, an ending, and often one of the other plots between or after them.
+
+A forward may cost nothing, and must earn its fee once the outgoing peer has settled it in an open channel. Beside the
+limits that `campaign` lists, these runs have their own:
+
+- Forwards have 15,000 sat or more. A smaller one may be unable to pay for its claim at the simulated rates.
+- A peer can win the race with our timeout, but cannot delay it by pinning or replacement cycling.
+- The count is one sum, so an incoming HTLC that members claim although ours came back could hide a loss.
+- The host is never the real one, and no spend asks for the coins that a forward keeps.
+"""
 
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,6 +1,8 @@
 """Where the members of a channel wallet listen, and whether they can reach each other without a coordinator.
 
 Each member signs its own statement, so whoever passes one on can withhold it but cannot change it.
+
+Addresses are not in the roster, since moving would then need the owners' approvals and a coordinator.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the members of a channel wallet send each other about the chain (docs/internals/oracles.md).
+"""What the members of a channel wallet send each other about the chain.
 
 The receiver trusts none of it. Queries for headers, proofs, blocks and attestations are those that a coordinator takes.
 """

@@ -1,4 +1,9 @@
-"""A member's exchange with its fellows about the chain: what each offers, their queries, and its own."""
+"""A member's exchange with its fellows about the chain: what each offers, their queries, and its own.
+
+Each chain that a fellow shows gives a separate view. The member closes by force if an HTLC is overdue in any view, and
+signs a claim that any view allows. It proposes and reports nothing from a shown view, so a longer false chain gains
+only an early exit and higher fee limits.
+"""
 
 from __future__ import annotations
 

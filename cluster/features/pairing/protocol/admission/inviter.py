@@ -2,6 +2,9 @@
 
 The caller runs `Inviter.step` in a loop and carries out each action. One machine fixes one plan and opens once, so
 each command gives an attacker one guess for each invitation. Several newcomers have one machine each, with one `Draft`.
+
+Later approvers have committed to nothing, so short codes would not protect them. They compare the proposal's
+twelve-word fingerprint with the newcomer's screen.
 """
 
 from __future__ import annotations

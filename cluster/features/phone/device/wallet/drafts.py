@@ -1,6 +1,10 @@
 """Drafts of payments, fee bumps and cancellations, on a phone or in the dashboard.
 
 The wallet service builds each PSBT. This device parses it, and checks it against what the owner entered.
+
+What a draft says of its payee comes only from this device's policy and records, or a compromised first device could
+offer its own address under a friend's name. A bump must replace a transaction that this device saw signed, or that
+device could revive a withdrawn draft after it was paid from other coins.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Fits proposed amounts to a node's own policy."""
+"""Fits proposed amounts to a node's own policy.
+
+A node takes them only if its own rows equal the proposal's old ones, because the consents cover what was shown. If
+only amounts differ, it asks its owner.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,10 @@
 
 A party that may cancel changes at the node needs nobody else, but only for the list of `change.payees`, for a few
 payees a day, and if the policy gets provably tighter. Anything else is for the node's owner.
+
+Those bounds keep a thief from lifting a deny rule or emptying the list. A removal never expires and no reply takes it
+back, or a thief could keep the payee at a node that was off. So a restored node may apply one that the others have
+since lifted, which `assent status` reports as `stop-lifted`.
 """
 
 from __future__ import annotations

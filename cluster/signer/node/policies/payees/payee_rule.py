@@ -1,6 +1,14 @@
 """Decides what a proposed payee or change of amounts waits for at a node, or how it ends there.
 
 It needs the consents and the cooldown of the node's own `change:`, and the node never counts itself as agreed.
+
+An id serves once, so a removed payee cannot be replayed. Dates order nothing: a proposal counts only if it names each
+removal or lowering that binds the node. A payee that is listed already needs the same consents, or one device could
+give it another supplier's name.
+
+Proposed amounts wait even if they tighten, since a fee cap of 1 sat would stop all payments. The exception is a
+lowering, which only lowers the caps of tiers that approve unasked. It never expires, so a node that was off for a
+year still takes it.
 """
 
 from __future__ import annotations
