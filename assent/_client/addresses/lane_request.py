@@ -91,7 +91,8 @@ def _given(party: Party, call: ServiceCall) -> LaneGiven:
     answer = _answer(party, call)
     if isinstance(answer, Failed) and answer.code == "reads-only":
         raise StateError(
-            "the first client lets other devices only read; see `assent pages payments`",
+            "the first client lets other devices only read; "
+            "see `assent pages troubleshooting#a-new-client-has-no-addresses`",
             code="no-address-lane",
         )
     if isinstance(answer, Failed):
