@@ -1,4 +1,4 @@
-"""The rules by which a member lends the amount of a loop out without asking (docs/internals/loop-out.md)."""
+"""The rules by which a member lends the amount of a loop out without asking (docs/internals/channels.md)."""
 
 from __future__ import annotations
 

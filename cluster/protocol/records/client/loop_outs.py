@@ -1,4 +1,4 @@
-"""A client's record of a loop out. docs/internals/loop-out.md gives the rules that read it."""
+"""A client's record of a loop out. docs/internals/channels.md explains the design."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who hosts a channel wallet, and what members keep for the next host (docs/internals/channel-recovery.md)."""
+"""Who hosts a channel wallet, and what members keep for the next host (docs/internals/channels.md)."""
 
 from __future__ import annotations
 
