@@ -9,7 +9,7 @@ READY  := .venv/ready-$(ENV_ID)
 PY     := .venv/bin/python
 # Tests start thousands of processes; without byte code each would compile the whole program.
 unexport PYTHONDONTWRITEBYTECODE
-# The official vectors are not ours to commit (docs/internals/test-inputs.md). A clone without them runs its own, and says so.
+# The official vectors are not ours to commit (tests/INPUTS.md). A clone without them runs its own, and says so.
 ifneq ($(wildcard ../shared/vectors/official),)
 VECTORS ?= ../shared/vectors
 else ifneq ($(wildcard build/vectors/official),)

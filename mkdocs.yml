@@ -23,42 +23,40 @@ nav:
   - Start:
       - start/README.md
       - start/concepts.md
+      - start/install.md
       - start/tutorial.md
-      - guides/start-and-join.md
   - Guides:
       - guides/README.md
       - Set up:
-          - start/install.md
+          - guides/start-and-join.md
           - guides/three-tiers.md
           - guides/pay-as-a-couple.md
           - guides/enterprise-3-of-5.md
-          - guides/use-mainnet.md
-          - guides/back-up.md
-          - guides/your-own-node.md
-          - guides/choose-a-scheme.md
-          - guides/inheritance.md
-      - Pay:
-          - guides/pay.md
-          - guides/approve.md
-          - guides/pay-from-a-script.md
-          - guides/dashboard.md
-          - guides/keep-the-books.md
-      - Policies:
-          - guides/write-a-policy.md
-      - Devices and members:
           - guides/on-a-phone.md
           - guides/air-gapped-signer.md
-          - guides/change-members.md
-          - guides/replace-a-device.md
-      - Lightning:
-          - guides/pay-an-invoice.md
-          - guides/hold-a-channel.md
-          - guides/get-inbound-liquidity.md
+          - guides/back-up.md
+          - guides/inheritance.md
+          - guides/your-own-node.md
+          - guides/use-mainnet.md
+          - guides/choose-a-scheme.md
+      - Use:
+          - guides/pay.md
+          - guides/approve.md
+          - guides/dashboard.md
+          - guides/keep-the-books.md
+          - guides/write-a-policy.md
+          - guides/pay-from-a-script.md
           - guides/sell-a-page.md
           - guides/take-payments-in-a-shop.md
+      - Lightning:
+          - guides/hold-a-channel.md
+          - guides/pay-an-invoice.md
+          - guides/get-inbound-liquidity.md
+          - guides/recover-channels.md
       - Operate:
           - guides/run-a-node.md
           - guides/monitor.md
+          - guides/change-members.md
           - guides/survive-a-lost-server.md
           - guides/audit-a-cluster.md
           - guides/upgrade.md
@@ -67,45 +65,34 @@ nav:
           - guides/recover.md
           - guides/rescue-everything.md
           - guides/restore-a-device.md
+          - guides/replace-a-device.md
           - guides/leave-assent.md
-          - guides/recover-channels.md
   - Reference:
       - reference/README.md
-      - Commands and settings:
-          - reference/commands.md
-          - reference/config.md
-          - reference/policy.md
-          - reference/ready-policies.md
-          - reference/glossary.md
-      - Programs and monitoring:
-          - reference/python.md
-          - reference/api.md
-          - reference/nwc.md
-          - reference/events.md
-          - reference/error-codes.md
-          - reference/metrics.md
-      - Formats:
-          - reference/file-formats.md
+      - reference/commands.md
+      - reference/policy.md
+      - reference/ready-policies.md
+      - reference/config.md
+      - reference/api.md
+      - reference/events.md
+      - reference/python.md
+      - reference/nwc.md
+      - reference/error-codes.md
+      - reference/metrics.md
+      - reference/file-formats.md
+      - reference/glossary.md
   - Security:
       - security/README.md
-      - Overview:
-          - security/limits.md
-          - security/threats.md
-          - security/auditing.md
-      - Threats by feature:
-          - security/lightning-threats.md
+      - security/limits.md
+      - security/threats.md
+      - security/lightning-threats.md
+      - security/auditing.md
   - Internals:
       - internals/README.md
-      - Overview:
-          - internals/architecture.md
-          - internals/codebase.md
-          - internals/performance.md
-          - internals/test-inputs.md
-      - Protocol and storage:
-          - internals/signing.md
-          - internals/members.md
-          - internals/records-and-time.md
-      - Lightning:
-          - internals/channels.md
-      - Client:
-          - internals/payments.md
+      - internals/architecture.md
+      - internals/signing.md
+      - internals/records-and-time.md
+      - internals/members.md
+      - internals/payments.md
+      - internals/channels.md
+      - internals/performance.md

@@ -1,4 +1,4 @@
-"""`make vectors` fetches the official test vectors into build/vectors/official (docs/internals/test-inputs.md)."""
+"""`make vectors` fetches the official test vectors into build/vectors/official (tests/INPUTS.md)."""
 
 from __future__ import annotations
 

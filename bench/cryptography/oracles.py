@@ -27,9 +27,7 @@ def tables() -> Iterator[Table]:
     """Yield the table, which fails if a bar is missed. It has no figures if the block is missing."""
     title = f"The proof of a full mainnet block for {COINS} coins and 2 oracles (CPU medians)"
     if not (CHAIN_DATA / BLOCK_FILE).is_file():
-        yield Table(
-            "oracles", title, ("what",), ((f"skipped: needs {BLOCK_FILE} (docs/internals/test-inputs.md)",),)
-        )
+        yield Table("oracles", title, ("what",), ((f"skipped: needs {BLOCK_FILE} (tests/INPUTS.md)",),))
         return
     block = lzma.decompress((CHAIN_DATA / BLOCK_FILE).read_bytes())
     with tempfile.TemporaryDirectory() as folder, closing(MainnetProof(block, Path(folder))) as proof:

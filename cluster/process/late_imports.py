@@ -4,6 +4,9 @@ fails.
 Optional features are imported when a command first needs them. By then Assent may have been upgraded or removed
 on disk, or the process may be short of memory or descriptors. A module that changed on disk is refused too,
 because code of another release could import cleanly and then misbehave.
+
+A node that cannot load a feature fails closed until it is restarted: the wallets that need the feature wait, their
+backups are not rewritten, and no share is dealt and no snapshot taken. Its other wallets go on signing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""docs/internals/test-inputs.md names the outside files and programs that the tests really use."""
+"""tests/INPUTS.md names the outside files and programs that the tests really use."""
 
 import re
 from hashlib import sha256
@@ -11,7 +11,7 @@ from worlds.outside import CHAIN_DATA
 from tools.vectors import listed_sources
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/internals/test-inputs.md").read_text()
+PAGE = (ROOT / "tests/INPUTS.md").read_text()
 
 
 def section(title):

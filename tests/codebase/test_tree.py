@@ -84,7 +84,7 @@ def test_the_program_takes_no_unreadable_file_for_missing() -> None:
 
 
 def test_the_application_is_not_meant_for_an_index() -> None:
-    # Its packages have plain names; see docs/internals/codebase.md.
+    # Its packages have plain names, which other distributions use too.
     assert "Private :: Do Not Upload" in PROJECT["project"]["classifiers"]
 
 

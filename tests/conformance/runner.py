@@ -16,9 +16,7 @@ from typing import Protocol
 
 NOT_READERS = {"__main__", "runner", "test_conformance", "vector_files"}
 SUFFIXES = {".json", ".csv"}
-NO_OFFICIAL = (
-    "outside vectors skipped: official vectors; run make vectors, or see docs/internals/test-inputs.md"
-)
+NO_OFFICIAL = "outside vectors skipped: official vectors; run make vectors, or see tests/INPUTS.md"
 
 Cases = list[tuple[str, Callable[[], None]]]
 

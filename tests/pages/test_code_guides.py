@@ -44,7 +44,7 @@ def test_the_reading_order_has_every_package_that_a_node_loads():
     named = PATH.findall(section("auditing", "Reading order"))
     modules = (ROOT / "tests/codebase/node_modules.txt").read_text().replace(".", "/").split()
     files = [Path(f"{module}.py") for module in modules if not (ROOT / module).is_dir()]
-    assert [file for file in files if f"{file.parent}/" not in named and str(file) not in named] == []
+    assert [file for file in files if not str(file).startswith(tuple(named))] == []
 
 
 def test_the_code_that_loads_on_use_is_not_loaded_by_every_node():
@@ -73,6 +73,20 @@ def test_the_table_of_packages_is_complete():
     ]
     named += ["cluster/wallets/"]  # it holds only an alias
     assert [package for package in packages if f"{package.relative_to(ROOT)}/" not in named] == []
+
+
+def files_with(pattern):
+    files = (file for top in ("assent", "cluster") for file in ROOT.glob(f"{top}/**/*.py"))
+    return {str(file.relative_to(ROOT)) for file in files if re.search(pattern, file.read_text())}
+
+
+def test_the_architecture_names_all_code_that_decrypts_a_seed_or_has_a_share_used():
+    named = PATH.findall(section("architecture", "What can read a share or decide to sign"))
+    decrypting = files_with(r"\bunseal_seed\(")
+    assert [file for file in decrypting if not file.startswith(tuple(named))] == []
+    using = files_with(r"vault\.(sign\w*|deal|key_share)\b|secrets\.(\w*sign(_claim)?|\w*opening)\(")
+    assert "cluster/signer/node/signing/orders.py" in using
+    assert using - set(named) == set()
 
 
 def test_the_diagrams_fit_a_terminal():

@@ -51,7 +51,7 @@ def closing_lines(tier: str, reasons: Iterable[str]) -> list[str]:
     counts = Counter(map(_cause, reasons))
     lines = [LEFT_OUT[tier]] if tier in LEFT_OUT else []
     if missing := [f"{name} ({counts[name]})" for name in INPUTS if counts[name]]:
-        lines.append(f"skipped for missing inputs: {', '.join(missing)}; see docs/internals/test-inputs.md")
+        lines.append(f"skipped for missing inputs: {', '.join(missing)}; see tests/INPUTS.md")
     if counts["soak"]:
         lines.append(f"skipped until TIER=soak: {counts['soak']}")
     if counts["other"]:

@@ -1,4 +1,8 @@
-"""Coinkite's BBQr format: data as a numbered series of QR codes, all of which must be scanned."""
+"""Coinkite's BBQr format: data as a numbered series of QR codes, all of which must be scanned.
+
+It and UR are written from their specifications, since neither has a maintained wheel. BBQr has no checksum or series
+id, so only the bundle's checksum can detect a mix of two series.
+"""
 
 from __future__ import annotations
 
