@@ -9,28 +9,12 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from taproot.backend import BackendMissing, require_c_backend
-from taproot.cosign import (
-    Contribution,
-    fill,
-    read_contributions,
-    read_script_signatures,
-    read_signatures,
-    read_ways,
-    strip,
-    write_contributions,
-    write_script_signatures,
-)
-from taproot.descriptors import branch_scripts, check_own_descriptor, descriptor_scripts, same_wallet
-from taproot.final import finish, finish_transaction
 from taproot.framing import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES
 from taproot.keys import MAX_EXPRESSION_CHARS, ExtendedKey, WalletKey
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf, leaf_hash
 from taproot.lightning.invoices import payee_text, read_payee
-from taproot.locks import Locks
-from taproot.reading import FURTHER, read_spend
 from taproot.refusals import REFUSALS, PsbtRefused
 from taproot.scripts import address_in, address_to_script, script_to_address, script_type
-from taproot.sighash import signing_tasks
 from taproot.spend import (
     NODE,
     OFFER,
@@ -57,14 +41,30 @@ from taproot.spend import (
     offer_of,
 )
 from taproot.wallet import CHANGE, OWN_INDEXES, RECEIVE, Child, PublicWallet, wallet_chain_code
-from taproot.wallet_policy import WalletPolicy, wallet_policy
-from taproot.weights import most_input_weight
 
 if TYPE_CHECKING:
+    from taproot.bip388 import WalletPolicy, wallet_policy
     from taproot.build import DUST_SATS, Coin, Payment, build_psbt, least_sats, name_places
+    from taproot.cosign import (
+        Contribution,
+        fill,
+        read_contributions,
+        read_script_signatures,
+        read_signatures,
+        read_ways,
+        strip,
+        write_contributions,
+        write_script_signatures,
+    )
     from taproot.describe_psbt import PsbtFacts, inspect_psbt
+    from taproot.descriptors import branch_scripts, check_own_descriptor, descriptor_scripts, same_wallet
+    from taproot.final import finish, finish_transaction
+    from taproot.locks import Locks
     from taproot.plain_keys import without_musig
     from taproot.previous import MAX_WITH_PREVIOUS_BYTES, without_previous
+    from taproot.reading import FURTHER, read_spend
+    from taproot.sighash import signing_tasks
+    from taproot.weights import most_input_weight
 
 __all__ = [
     "require_c_backend",
@@ -152,16 +152,34 @@ __all__ = [
 ]
 
 _LOADED_ON_USE = {
+    "bip388": ("WalletPolicy", "wallet_policy"),
     "build": ("DUST_SATS", "Coin", "Payment", "build_psbt", "least_sats", "name_places"),
+    "cosign": (
+        "Contribution",
+        "fill",
+        "read_contributions",
+        "read_script_signatures",
+        "read_signatures",
+        "read_ways",
+        "strip",
+        "write_contributions",
+        "write_script_signatures",
+    ),
     "describe_psbt": ("PsbtFacts", "inspect_psbt"),
+    "descriptors": ("branch_scripts", "check_own_descriptor", "descriptor_scripts", "same_wallet"),
+    "final": ("finish", "finish_transaction"),
+    "locks": ("Locks",),
     "plain_keys": ("without_musig",),
     "previous": ("MAX_WITH_PREVIOUS_BYTES", "without_previous"),
+    "reading": ("FURTHER", "read_spend"),
+    "sighash": ("signing_tasks",),
+    "weights": ("most_input_weight",),
 }
 
 if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
 
     def __getattr__(name: str) -> object:
-        """Import the code that prepares or describes PSBTs on first use, because a signing node does neither."""
+        """Import the code for PSBTs and descriptors on first use, because most commands need only addresses."""
         for module, names in _LOADED_ON_USE.items():
             if name in names:
                 return getattr(import_module(f"{__name__}.{module}"), name)

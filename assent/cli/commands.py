@@ -7,13 +7,16 @@ import os
 import sys
 from collections.abc import Sequence
 from io import TextIOWrapper
+from typing import TYPE_CHECKING
 
 import click
-from click.shell_completion import CompletionItem
 
 from assent.cli.command_table import COMMANDS, INTERNAL
 from assent.cli.common.output import Output, report_bug, report_error
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
 
 __all__ = ["run"]
 
@@ -44,6 +47,8 @@ class _Commands(click.Group):
             raise unknown_command(args[0]) from None
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        from click.shell_completion import CompletionItem  # imported late: only a shell asks for this
+
         names = [name for name in COMMANDS if name.startswith(incomplete)]
         return [
             *(CompletionItem(name, help=COMMANDS[name].summary) for name in names),

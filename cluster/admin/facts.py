@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from cluster.admin.control.replies import AddressWindow, GrantLeftHere, GrantShown
 from cluster.admin.control.status_replies import Complaint
 from cluster.errors import StateError, UsageError
-from cluster.protocol.requests.drills import DRILL_DUE_MS
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import covered, meant
 from cluster.protocol.wallets.charter import Charter
-from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.grants import Grant
 from taproot import CHANGE, RECEIVE, Network, payee_text
 
+if TYPE_CHECKING:
+    from cluster.protocol.wallets.wallet import Wallet
+
 __all__ = [
+    "DRILL_DUE_MS",
     "address_window",
     "all_called",
     "called",
@@ -28,6 +30,9 @@ __all__ = [
     "several_wallets",
     "wallet_moved",
 ]
+
+DRILL_DUE_MS = 90 * 86_400_000
+"""How long after a drill (test signature) the next one is due."""
 
 
 class Chartered(Protocol):

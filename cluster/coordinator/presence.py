@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.protocol.machine.member_sync import MemberSync
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.hello import RESTART_EVERY_MS
 from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedMessage
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000

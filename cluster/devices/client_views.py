@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from cluster.devices.asked import ClientRequest
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import (
     PROTOCOL_VERSION,
@@ -30,6 +29,7 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.spending.drills import DrillFinal, DrillNonces, DrillRequest
 from cluster.protocol.messages.statements import read_beat
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.requests.approvals import read_verdict
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.drills import next_signers, proven

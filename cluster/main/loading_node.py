@@ -8,11 +8,13 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.admin.sessions import Sessions
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.archive import Archive
 from cluster.main.node_features import NODE_FEATURES
 from cluster.process.party import Party
 from cluster.process.serving import checked_replay
+from cluster.process.shells import is_shell_running
 from cluster.protocol.keys.seed import Keys
 from cluster.protocol.machine.parts import Guard
 from cluster.protocol.records.log import Anchored
@@ -75,3 +77,14 @@ def node_of(
             rescuers=rescuers,
             anchored=Anchored() if anchor is None else anchor.read(),
         )
+
+
+def terminals(party: Party, keys: Keys) -> Sessions:
+    """Create the node's table of tokens, which `assent unlock` issues so that commands need no passphrase.
+
+    If this device is also a client in the roster, the table gets the client's keys, to sign for token holders.
+    """
+    client = keys.beside("client")
+    if party.need_roster().client(client.identity().public) is None:
+        return Sessions(party.part.identity, is_running=is_shell_running)
+    return Sessions(party.part.identity, client.identity(), client.transport().secret, is_shell_running)

@@ -20,14 +20,13 @@ from cluster.io.presence import exists
 from cluster.io.storage.archive import Archive
 from cluster.io.transport import BothLinks, NodeEndpoint, NodeLinks
 from cluster.io.transport.connector import LinkState
-from cluster.main.loading_node import always_asking_judge, anchor_of, node_of, policy_judge
+from cluster.main.loading_node import always_asking_judge, anchor_of, node_of, policy_judge, terminals
 from cluster.main.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
 from cluster.process.backup_files import CHANGES_BACKUPS, refresh_backups
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.late_imports import LateImports
-from cluster.process.lending import terminals
 from cluster.process.machine_copies import CopyWatch
 from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party, active_policies

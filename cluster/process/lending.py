@@ -11,32 +11,20 @@ from pathlib import Path
 from msgspec import Struct
 
 from cluster.admin.control.requests import GetClientSecret, Request, SignAsClient
-from cluster.admin.sessions import LONGEST_MS, Sessions, token_digest
+from cluster.admin.sessions import LONGEST_MS, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.io.presence import exists, is_dir, paths_in
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.control_socket import control_call
-from cluster.process.party import Party
-from cluster.process.shells import current_shell, is_shell_running
-from cluster.protocol.keys.seed import Keys, TransportKey
+from cluster.process.shells import current_shell
+from cluster.protocol.keys.seed import TransportKey
 from cluster.protocol.messages.codec import Identity
 from cluster.protocol.messages.kinds import NO_ID
 
-__all__ = ["LentKeys", "store_token", "stored_token", "lent_keys", "terminals", "token_file"]
+__all__ = ["LentKeys", "store_token", "stored_token", "lent_keys", "token_file"]
 
 TOKEN_BYTES = 32
-
-
-def terminals(party: Party, keys: Keys) -> Sessions:
-    """Create the node's table of tokens, which `assent unlock` issues so that commands need no passphrase.
-
-    If this device is also a client in the roster, the table gets the client's keys, to sign for token holders.
-    """
-    client = keys.beside("client")
-    if party.need_roster().client(client.identity().public) is None:
-        return Sessions(party.part.identity, is_running=is_shell_running)
-    return Sessions(party.part.identity, client.identity(), client.transport().secret, is_shell_running)
 
 
 class LentKeys:

@@ -35,9 +35,17 @@ ROOTS = (
     # A phone checks the charter of a channel wallet, though `NOT_HERE` names the package.
     "cluster.features.channels.signer.setup.keygen",
     # `taproot.__getattr__` imports these by name, which the search for imports cannot see.
+    "taproot.bip388",
     "taproot.build",
+    "taproot.cosign",
     "taproot.describe_psbt",
+    "taproot.descriptors",
+    "taproot.final",
+    "taproot.locks",
     "taproot.previous",
+    "taproot.reading",
+    "taproot.sighash",
+    "taproot.weights",
 )
 OURS = ("cluster", "policy", "taproot", "frost", "musig2", "curve", "assent_migrations")
 NOT_HERE = {

@@ -22,8 +22,9 @@ from cluster.features.channels.protocol.clients.host_requests import HostAnswer,
 from cluster.features.channels.protocol.clients.requests import BookPiece, PieceTaken, Query, Request, Status
 from cluster.features.channels.protocol.members.orders import Refused as HostRefusal
 from cluster.process.device_connection import ClientConnection, now
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic
+from cluster.protocol.machine.turn import Topic
 from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.requests.service.channel_results import Channel
 from cluster.protocol.roster.roster import CoordinatorEntry, Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import TYPE_CHECKING
 
 from assent._client.signing.awaited_words import budget_text, carry_advice, delay_text, lacking_view
 from assent._client.signing.events import ABSENCES, IN_THE_APP, with_codes
-from cluster.devices.client_views import NodeView
 from cluster.process.clock import system_clock
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
@@ -15,6 +15,9 @@ from cluster.protocol.records.client.payment_terms import DELAY
 from cluster.protocol.requests.still_needed import StillNeeded, sentence
 from policy.judging.tags import APPROVER_CODES, NODE_BEHIND, awaits_chain, needs_owner
 from policy.profile.wording import remaining
+
+if TYPE_CHECKING:
+    from cluster.devices.client_views import NodeView
 
 __all__ = ["clock_problem", "decided", "owners_advice", "status_of", "wait_left", "waits_for"]
 

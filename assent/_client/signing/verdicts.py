@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from msgspec import to_builtins
 from msgspec.structs import replace
@@ -36,7 +36,6 @@ from assent._client.signing.phones import by_device
 from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES, busy_advice, remedy_for
 from assent._client.signing.verdict_words import clock_problem, owners_advice, status_of, waits_for
 from assent.events import Event, Progress
-from cluster.devices.client_views import NodeView, SigningView
 from cluster.process.clock import system_clock
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.kinds import Decision
@@ -47,6 +46,9 @@ from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import APPROVER_CODES, ASK, ASK_NUMBER, awaits_news, needs_owner
+
+if TYPE_CHECKING:
+    from cluster.devices.client_views import NodeView, SigningView
 
 __all__ = [
     "LAPSED",

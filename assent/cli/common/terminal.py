@@ -15,7 +15,7 @@ _ANSI_COLOURS = {Level.APPROVAL: 32, Level.WARNING: 33, Level.REFUSAL: 31}
 
 # The first alternatives skip what must stay as it is: other people's text (up to the last quote of the line, since
 # it may contain quotes itself), anything in backticks, and a command to type, up to the end of its clause.
-_AMOUNT = re.compile(
+_AMOUNT = (
     r"“.*”|`[^`\n]*`|\bassent [a-z][^;)\n]*"
     r"|(?<![\w.,/=:-])(?P<sign>[+-]?)(?P<sats>[0-9]{1,3}(?:_[0-9]{3}){0,5})(?P<unit>m?)sat(?![\w/])"
 )
@@ -30,7 +30,7 @@ def btc_and_sat(sats: int) -> str:
 
 def in_btc(text: str) -> str:
     """Rewrite each amount such as `5_000_000sat` with `btc_and_sat`."""
-    return _AMOUNT.sub(_rewrite, text)
+    return re.sub(_AMOUNT, _rewrite, text)
 
 
 def with_btc(text: str, stream: TextIO) -> str:

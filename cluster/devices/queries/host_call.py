@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
+from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 
 
 @dataclass(eq=False, slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import lru_cache
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -12,7 +13,9 @@ from cluster.protocol.messages.changes.board import NEVER, SignedStatement, Stat
 from cluster.protocol.messages.codec import STATEMENT_PURPOSE, BadMessage, decode, verify_signature
 from cluster.protocol.roster.roster import ROLES, Roster
 from curve import tagged_hash
-from policy.budget.elapsed import Moment
+
+if TYPE_CHECKING:
+    from policy.budget.elapsed import Moment
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from statistics import median_low
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 
 __all__ = ["ClockSkew", "PeerClocks", "diagnose_skew", "format_skew"]
 

@@ -9,13 +9,11 @@ from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Outgoing,
 from cluster.protocol.messages.changes.board import SignedStatement, Statement
 from cluster.protocol.messages.codec import Message, MessageSigner
 from cluster.protocol.messages.kinds import NO_ID, Body, Kind, SignedMessage
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.records.log import NO_WALLET, Head, Record
 from cluster.protocol.records.log import Body as Entry
 from cluster.protocol.records.table import note
 from curve import tagged_hash
-
-MESSAGE_LIFE_MS = 60_000
-"""The default lifetime of a message."""
 
 Apply = Callable[[Entry, bytes], None]
 """Applies one record, with its wallet id, to a machine's state. Used both live and in the replay at start-up."""

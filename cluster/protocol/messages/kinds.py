@@ -131,6 +131,7 @@ from cluster.protocol.messages.status import NodeStatus, Status, StatusQuery
 from cluster.protocol.messages.types import (
     MAX_NODES,
     MAX_NOTE_CHARS,
+    NO_ID,
     Ack,
     Bytes16,
     Bytes32,
@@ -167,9 +168,6 @@ __all__ = [
 
 PROTOCOL_VERSION = 1
 """The version of the header and bodies. A message of another version is rejected with an error that names both."""
-
-NO_ID = bytes(32)
-"""The id in a header field that does not apply, such as the wallet, request or session."""
 
 
 class Kind(IntEnum):

@@ -15,6 +15,12 @@ LISTED_KEYS = 16
 MAX_NOTE_CHARS = 500
 """The length limit of a note, in characters."""
 
+NO_ID = bytes(32)
+"""The id in a header field that does not apply, such as the wallet, request or session."""
+
+MESSAGE_LIFE_MS = 60_000
+"""The default lifetime of a message."""
+
 Bytes16 = Annotated[bytes, Meta(min_length=16, max_length=16)]
 Bytes32 = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Bytes33 = Annotated[bytes, Meta(min_length=33, max_length=33)]

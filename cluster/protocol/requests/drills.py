@@ -24,9 +24,6 @@ from taproot import SigningTask, WalletPath
 DRILL_LIFE_MS = 15 * 60_000
 """The longest lifetime of a request for a drill (test signature)."""
 
-DRILL_DUE_MS = 90 * 86_400_000
-"""How long after a drill (test signature) the next one is due."""
-
 
 def drill_id(wallet_id: bytes, client: bytes, body: DrillRequest) -> bytes:
     """Return the id of a drill (test signature), which commits to everything that determines what is signed."""

@@ -1,4 +1,4 @@
-r"""Write and read a request's note, `NOTE | from: phone`, and fit its payees' names into the request.
+r"""Write and read a request's note, `NOTE | from: phone`.
 
 Each part of the note is optional. A backslash goes before each `|` and `\` in a text, and before a note that starts
 like an origin. Nothing here is verified: it is what the requester says.
@@ -7,15 +7,8 @@ like an origin. Nothing here is verified: it is what the requester says.
 from __future__ import annotations
 
 import re
-from bisect import bisect_right
-from collections.abc import Sequence
 from dataclasses import dataclass
 
-from msgspec.structs import replace
-
-from cluster.protocol.messages.codec import encode
-from cluster.protocol.messages.spending.payee_facts import MAX_CLAIM_CHARS, ClaimedName
-from cluster.protocol.messages.spending.signing import MAX_PSBT_BYTES
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 
 _SEPARATOR = " | "
@@ -49,26 +42,6 @@ def read_note(note: str) -> RequestNote:
     if match is None:
         return RequestNote(note)
     return RequestNote(_unescape(match["text"] or ""), _unescape(match["origin"] or ""))
-
-
-def names_fit(names: Sequence[ClaimedName], psbt: bytes) -> bool:
-    """Return True if a request has room for these names. They share the size limit of its PSBT."""
-    return not names or len(psbt) + len(encode(names)) <= MAX_PSBT_BYTES
-
-
-def fitted_names(names: Sequence[ClaimedName], psbt: bytes) -> tuple[ClaimedName, ...]:
-    """Return the names for a request. Only if they and the PSBT exceed 512 KiB are the longest ones shortened."""
-
-    def cut_to(length: int) -> tuple[ClaimedName, ...]:
-        return tuple(
-            it if len(it.name) <= length else replace(it, name=f"{it.name[: length - 1]}…") for it in names
-        )
-
-    if names_fit(names, psbt):
-        return tuple(names)
-    lengths = range(1, MAX_CLAIM_CHARS + 1)
-    longest = bisect_right(lengths, False, key=lambda length: not names_fit(cut_to(length), psbt))
-    return cut_to(longest) if longest else ()
 
 
 def _cut(escaped: str, length: int) -> str:

@@ -24,7 +24,6 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.intents import SignedIntent, read_intent
-from cluster.protocol.requests.notes import names_fit
 from cluster.protocol.requests.offers import Offers, read_offers
 from cluster.protocol.requests.payment_orders import is_order, read_ordered
 from cluster.protocol.requests.proof_requests import (
@@ -528,3 +527,8 @@ def _read(body: Request, wallet: Wallet, route: Route) -> tuple[Spend, bytes]:
     if len(spend.inputs) > _max_inputs(route):
         raise BadRequest("psbt-inputs", f"the PSBT has more than {_max_inputs(route)} inputs")
     return spend, spend_id(wallet.wallet_id, spend, body.leaf)
+
+
+def names_fit(names: Sequence[ClaimedName], psbt: bytes) -> bool:
+    """Return True if a request has room for these names. They share the size limit of its PSBT."""
+    return not names or len(psbt) + len(encode(names)) <= MAX_PSBT_BYTES

@@ -17,8 +17,7 @@ from mnemonic import Mnemonic
 from msgspec import Meta, Struct
 from nacl.pwhash import argon2id
 
-from cluster.protocol.messages.kinds import MAX_NODES, NO_ID, Bytes32, Bytes33, Count
-from cluster.protocol.messages.types import LISTED_KEYS
+from cluster.protocol.messages.types import LISTED_KEYS, MAX_NODES, NO_ID, Bytes32, Bytes33, Count
 from curve import Point, lone_child, tagged_hash
 
 if TYPE_CHECKING:

@@ -11,11 +11,12 @@ from dataclasses import dataclass
 
 from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.protocol.machine.step import Notice, Now
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, open_inner
 from cluster.protocol.messages.heads import MAX_WALLETS, TAG_BYTES
 from cluster.protocol.messages.kinds import Beats, Heartbeat, Kind, SignedMessage, WalletBeat
 from cluster.protocol.messages.statements import Statement, read_statement, statement_of
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.signer.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
 from cluster.protocol.roster.roster import Roster

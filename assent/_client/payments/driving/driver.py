@@ -18,7 +18,7 @@ from assent._client.payments.drafting.drafting import (
     selector_for,
 )
 from assent._client.payments.drafting.intending import verified_intent
-from assent._client.payments.driving.request_notes import note_text, origin_name
+from assent._client.payments.driving.request_notes import fitted_names, note_text, origin_name
 from assent._client.payments.driving.signer import Signer, awaits_next_key
 from assent._client.payments.events import BatchReplaced, BatchSplit, PaymentRedrafted
 from assent._client.payments.planning.batches import BatchLimit, batch_without_payees, split_if_too_large
@@ -32,7 +32,7 @@ from cluster.protocol.messages.changes.tags import TAG_SIGNED, TAG_WITHDRAWN, TO
 from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.client.payments import PaymentKind, Role, StopReason, StopRecord
-from cluster.protocol.requests.notes import fitted_names, write_note
+from cluster.protocol.requests.notes import write_note
 from policy.judging.lightning.channel_tags import INVOICE_TWICE
 from policy.judging.tags import OWNER_NO
 from policy.profile.named_wallets import WALLET

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
 from assent._client.payment_state.database.payee_texts import texts_of
 from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.spending.payee_facts import MAX_CLAIM_CHARS, ClaimedName
 from cluster.protocol.records.client.payments import Origin, PaymentRecord
+from cluster.protocol.requests.subject import names_fit
 
-__all__ = ["note_text", "origin_name"]
+__all__ = ["fitted_names", "note_text", "origin_name"]
 
 _MAX_DESCRIPTION_CHARS = 80
 
@@ -24,3 +31,18 @@ def origin_name(record: PaymentRecord, *, is_app: bool = False) -> str:
     if record.origin is Origin.TOKEN and record.device:
         return f"{'app' if is_app else 'token'} {record.device}"
     return record.device
+
+
+def fitted_names(names: Sequence[ClaimedName], psbt: bytes) -> tuple[ClaimedName, ...]:
+    """Return the names for a request. Only if they and the PSBT exceed 512 KiB are the longest ones shortened."""
+
+    def cut_to(length: int) -> tuple[ClaimedName, ...]:
+        return tuple(
+            it if len(it.name) <= length else replace(it, name=f"{it.name[: length - 1]}…") for it in names
+        )
+
+    if names_fit(names, psbt):
+        return tuple(names)
+    lengths = range(1, MAX_CLAIM_CHARS + 1)
+    longest = bisect_right(lengths, False, key=lambda length: not names_fit(cut_to(length), psbt))
+    return cut_to(longest) if longest else ()

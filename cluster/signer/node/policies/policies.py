@@ -10,9 +10,10 @@ from cluster.protocol.board.board import Board
 from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Turn
+from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Hello, WalletState
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.changes import ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body

@@ -5,10 +5,12 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from assent._client.payments.driving.request_notes import fitted_names
 from assent_migrations.note_names import split_names
 from cluster.protocol.messages.spending.payee_facts import ClaimedName
 from cluster.protocol.messages.spending.signing import MAX_PSBT_BYTES
-from cluster.protocol.requests.notes import RequestNote, fitted_names, names_fit, read_note, write_note
+from cluster.protocol.requests.notes import RequestNote, read_note, write_note
+from cluster.protocol.requests.subject import names_fit
 
 PIECES = st.sampled_from(["|", " | ", "\\", " ", "\n", "0: ", "from: ", "…", "a", "é"])
 

@@ -23,11 +23,11 @@ from worlds.spends import payment
 from worlds.values import replace
 from worlds.wire import Envelope, Hook, honest
 
-from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
 from cluster.protocol.messages.codec import Message, MessageSigner, header_of
 from cluster.protocol.messages.heads import MAX_WALLETS, TAG_BYTES, Heartbeat, WalletBeat
 from cluster.protocol.messages.kinds import MAX_NODES, Beats, HeadAsk, HeadRelay, Kind, SignedMessage
 from cluster.protocol.messages.statements import statement_of
+from cluster.protocol.messages.types import MESSAGE_LIFE_MS
 from cluster.protocol.records.signer.clocks import RecoveredRecord
 from cluster.protocol.records.signer.heads import LineageRecord, PeerHeads
 from cluster.protocol.records.table import note, read
