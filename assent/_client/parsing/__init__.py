@@ -1,1 +1,5 @@
-"""Parses the values and payees that a user types or lists in a file."""
+"""Parses the values and payees that a user types or lists in a file.
+
+Start with `payees`. The parsers that a phone needs too, for amounts, destinations and CSV files, are in
+`cluster.protocol.inputs`.
+"""

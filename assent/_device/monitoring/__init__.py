@@ -1,5 +1,7 @@
 """Metrics and health of a device's node, coordinator and wallet service, read from outside their processes.
 
+`catalogue` lists the metrics, and `readings` asks the processes for their status.
+
 Nothing here needs the passphrase or the network. Any thread may call these functions, except the one that serves a
 control socket that they ask.
 """

@@ -1,1 +1,4 @@
-"""Puts a device to use after it has joined a running cluster."""
+"""Puts a device to use after it has joined a running cluster.
+
+The joining itself is in `assent._device.members.entering`.
+"""

@@ -1,1 +1,4 @@
-"""Setting up an oracle, and checking the oracles of a node."""
+"""Setting up an oracle, and checking the oracles of a node.
+
+A running oracle is in `cluster.features.oracles`.
+"""

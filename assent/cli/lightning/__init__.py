@@ -1,1 +1,4 @@
-"""Commands for Lightning invoices and the submarine swaps that pay them."""
+"""The commands for Lightning invoices, and for paying them through a channel or a submarine swap.
+
+`paying` is the Lightning half of `assent pay`. The commands that manage channels are in `assent.cli.channel`.
+"""

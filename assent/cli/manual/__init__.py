@@ -1,1 +1,4 @@
-"""The manual at the terminal: the names of its pages, and its search."""
+"""The manual at the terminal: the names of its pages, and its search.
+
+Start with `pages`. The manual's text is in docs/.
+"""

@@ -1,1 +1,4 @@
-"""`assent prove`: proofs of an address and of reserves."""
+"""`assent prove`: proofs of an address and of reserves.
+
+Start with `command`. The workflows are in `assent._client.proofs`.
+"""

@@ -1,1 +1,4 @@
-"""Tests that a phone can load the app and reach the gateway, by doing what its browser does."""
+"""Tests that a phone can load the app and reach the gateway, by doing what its browser does.
+
+Start with `running`, which runs them all.
+"""
