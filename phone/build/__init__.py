@@ -1,1 +1,4 @@
-"""Builds the phone's page from registry packages, each pinned by hash."""
+"""Builds the phone's page from registry packages, each pinned by hash.
+
+Start with `page`. The page's sources are in phone/page/, and its Python is in `cluster.features.phone.device`.
+"""

@@ -1,6 +1,9 @@
 """Audits a cluster's past activity against the rules N1 to N7, using only its databases and message
 transcripts.
 
+Start with `rules`, the entry point. The loose modules are the input, the report, and the rules other than N4 and
+N7. `assent._device.auditing` loads the files.
+
 The package does no I/O and takes no part in signing: it takes `ChainFile` and `SpokenFile` values and returns a
 `Report`. It trusts no machine's claims: a message must have a valid signature, a wallet must be acknowledged by
 all its members, and stored signatures must finalise their transaction.

@@ -1,7 +1,10 @@
-"""State stores: encrypted backups of a node's records, in a directory, on a VSS server or in PostgreSQL.
+"""State stores: encrypted copies of a node's or a client's records, in a directory, on VSS or in PostgreSQL.
 
-A store is untrusted, so every reply is verified. Uploads happen in the background: the node sends a message as
-soon as its records are committed locally, without waiting for the store.
+Start with `protocol`, the interface, and then `mirror`, which uploads a node's records. A client uploads its own in
+`assent._client.stored_log`.
+
+A store is untrusted, so every reply is verified. A node uploads in the background: it sends a message as soon as
+its records are committed locally, without waiting for the store.
 """
 
 from importlib import import_module

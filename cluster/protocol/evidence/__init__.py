@@ -1,1 +1,4 @@
-"""Evidence of misbehaviour: signed messages that anyone can verify offline."""
+"""Evidence of misbehaviour: signed messages that anyone can verify offline.
+
+Start with `proof`, which verifies evidence, and with `file` for its format.
+"""

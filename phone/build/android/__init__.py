@@ -1,1 +1,4 @@
-"""Builds, signs and checks the package of the Android app."""
+"""Builds, signs and checks the package of the Android app.
+
+Start with `__main__`, and then `package`.
+"""

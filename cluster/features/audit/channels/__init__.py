@@ -1,1 +1,4 @@
-"""Audits channel wallets: rule N7 for their logs, and their payments for N4 and N6. It loads only if there is one."""
+"""Audits channel wallets: rule N7 for their logs, and their payments for N4 and N6. It loads only if there is one.
+
+Start with `rule`.
+"""

@@ -1,1 +1,4 @@
-"""A node's part in proofs."""
+"""A node's part in proofs.
+
+The policy's rule for a proof is in `policy.judging.proofs`.
+"""
