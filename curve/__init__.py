@@ -1,5 +1,7 @@
 """secp256k1 for signing protocols: points, scalars, secrets, tagged hashes, BIP 340, tweaks, BIP 32.
 
+Start with `point`, `scalar` and `secret`.
+
 libsecp256k1 does all curve arithmetic and all arithmetic on secrets. This package has no notion of thresholds
 or transactions, and never generates randomness: the caller always passes entropy in.
 """

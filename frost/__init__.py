@@ -1,5 +1,7 @@
 """FROST for BIP 340 signatures: BIP 445 signing and ChillDKG key generation.
 
+Start with `session` for signing, and with `chilldkg` for key generation. `nested` and `locks` serve channels.
+
 Functions take and return bytes, like the reference implementations, and the caller supplies all randomness.
 This package does no I/O and has no notion of transactions.
 """

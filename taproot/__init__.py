@@ -1,5 +1,7 @@
 """PSBT validation, sighashes and the watch-only wallet.
 
+Start with `wallet`, and then `reading`, `sighash` and `final`. `choose` and `build` draft a transaction.
+
 A PSBT is parsed into a `Spend` and its `SigningTask`s, or refused with a code. Signatures are assembled into a
 verified transaction. Parsing and hashing are done twice, by independent code that must agree. This package has
 no access to policy, key shares or the network, and is the only one that uses btclib and wally.

@@ -1,1 +1,1 @@
-"""The ledger of signed spends that spending limits are checked against, and the clock that those limits use."""
+"""The ledger of signed spends that spending limits are checked against (start with `book`), and their `clock`."""

@@ -1,1 +1,1 @@
-"""Comparison of two profiles: what changed, and which is stricter."""
+"""Comparison of two profiles: what changed (start with `diff`), and which is stricter (`strictness`)."""

@@ -1,1 +1,1 @@
-"""The typed profile and its value types."""
+"""The typed profile, which is one node's policy, and its value types. Start with `profile`."""

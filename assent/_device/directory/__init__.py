@@ -1,1 +1,1 @@
-"""Creates and finds a party's data directory, with its roster and anchor file."""
+"""Creates and finds a party's data directory, roster and anchor file. Start with `datadir` or `locating`."""

@@ -1,1 +1,1 @@
-"""What all commands share: options, output, prompts, passphrases, and opening a node or a client."""
+"""What all commands share: options, output, prompts, and opening a node or a client. Start with `call`."""

@@ -1,1 +1,1 @@
-"""The requests and replies of a control socket, and the proof that each verb needs."""
+"""The requests and replies of a control socket, and the proof that each verb needs. Start with `requests`."""

@@ -1,1 +1,1 @@
-"""Shows the cluster's members and the open changes to them, and takes an owner's replies."""
+"""Shows the cluster's members and their open changes, and takes an owner's replies. Start with `member_verbs`."""

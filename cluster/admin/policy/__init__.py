@@ -1,1 +1,1 @@
-"""Shows a node's policies, limits and payees, and takes its owner's changes to them."""
+"""Shows a node's policies, limits and payees, and takes its owner's changes to them. Start with `policies`."""

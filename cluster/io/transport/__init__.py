@@ -1,5 +1,7 @@
 """Carries messages over encrypted ZeroMQ (CURVE) connections. Coordinators and channel members listen.
 
+Start with `links`, which presents all connections of a process to its event loop.
+
 A connection proves only who delivered a message. The author is proven by the message's signature, which is
 checked elsewhere. Sending never blocks. Oversized messages are rejected here, because libzmq would drop them
 silently.

@@ -1,1 +1,1 @@
-"""Reads, writes and edits a data directory's `config.yaml`."""
+"""Reads, writes and edits a data directory's `config.yaml`. Start with `config`."""

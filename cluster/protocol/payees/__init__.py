@@ -1,1 +1,1 @@
-"""Says who an output pays, from what one device knows itself (docs/internals/signing.md)."""
+"""Says who an output pays, from what one device knows itself (docs/internals/signing.md). Start with `recognising`."""

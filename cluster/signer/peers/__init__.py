@@ -1,1 +1,1 @@
-"""Mutual checks between nodes: heartbeats, rollback and clone detection, and clock confirmation."""
+"""Mutual checks between nodes: `heartbeats`, detection of rollbacks (`heads`) and clones (`lives`), and `clocks`."""

@@ -1,1 +1,1 @@
-"""The sockets, threads and files of channel members and of the host."""
+"""The sockets, threads and files of channel members (start with `member_process`) and of the host (`host`)."""

@@ -1,1 +1,1 @@
-"""The bodies of the messages by which a payment is requested, approved and signed."""
+"""The bodies of the messages by which a payment is requested, approved and signed. Start with `signing`."""

@@ -1,1 +1,1 @@
-"""Wallet freezes at a node."""
+"""Takes and passes on wallet freezes at a node. `cluster.signer.judge.frozen` tracks which wallets are frozen."""

@@ -1,1 +1,1 @@
-"""A node's part in changing the members, and in resharing."""
+"""A node's part in changing the members (start with `members`), and in resharing (start with `dealing`)."""

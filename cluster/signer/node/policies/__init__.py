@@ -1,1 +1,1 @@
-"""A node's policies and grants, their changes, and the changes that other nodes announce."""
+"""A node's policies and grants, their changes, and the changes that other nodes announce. Start with `policies`."""

@@ -1,1 +1,1 @@
-"""What a node remembers of each signing request, from its arrival to its end."""
+"""What a node remembers of each signing request, from its arrival to its end. Start with `ticket` and `tickets`."""
