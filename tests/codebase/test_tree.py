@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 PYTHONS = [(3, 13), (3, 14)]
+MAX_FILES_IN_FOLDER = 32
 
 # The only hosts that may be linked. No package index is named, because the user's settings choose it.
 KNOWN_HOSTS = {"github.com", "json-schema.org", "www.apache.org", "schemas.android.com", "www.w3.org"}
@@ -112,6 +113,20 @@ def test_package_is_typed_and_has_a_public_interface(package: str) -> None:
     body = [node for node in module.body if getattr(node, "name", "") not in {"__getattr__", "__dir__"}]
     surprising = [node.lineno for node in body if not isinstance(node, allowed)]
     assert surprising == [], f"{package}/__init__.py does more than re-export names"
+
+
+def test_every_package_says_what_it_holds_and_no_source_folder_is_crowded() -> None:
+    named = [path.relative_to(ROOT) for path in tracked()]
+    files = [path for path in named if path.parts[0] not in {"tests", "docs"}]
+    packages = [path for path in files if path.name == "__init__.py"]
+    assert {Path(package, "__init__.py") for package in PACKAGES} <= set(packages)
+    silent = [path for path in packages if not ast.get_docstring(ast.parse((ROOT / path).read_bytes()))]
+    assert silent == [], "say in a docstring what belongs in each of these packages"
+
+    source_folders = {path.parent for path in files if path.suffix in {".py", ".js", ".mjs"}}
+    sizes = Counter(path.parent for path in files if path.parent in source_folders)
+    crowded = {str(folder): size for folder, size in sizes.items() if size > MAX_FILES_IN_FOLDER}
+    assert crowded == {}, "group the files of these folders by subject"
 
 
 def test_modules_of_tests_have_names_of_their_own() -> None:
