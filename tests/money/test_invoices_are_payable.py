@@ -16,7 +16,7 @@ from cluster.features.channels.host.log.members import HEARD_MS, Members
 from cluster.features.channels.host.receiving import means
 from cluster.features.channels.host.status import accounts
 from cluster.features.channels.protocol.clients import ability
-from lightning.duties import Standing
+from lightning.standing import Standing
 
 FIRST, LAST = map(int, os.environ.get("ASSENT_SELLER_SEEDS", "1-6").split("-"))
 BOOKS, ROUNDS = 4, 8

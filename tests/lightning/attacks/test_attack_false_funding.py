@@ -8,7 +8,7 @@ import pytest
 from worlds.channel_chain import PEER_SCRIPT, SATS, Parties, Watchers
 
 from cluster.features.channels.signer.chain import mined
-from lightning import duties
+from lightning import standing
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.certificates import check_verdicts
 from lightning.log.state import Stage
@@ -67,7 +67,7 @@ def test_no_member_takes_another_coin_for_the_funding(world, trick):
 
 @pytest.mark.parametrize("trick", ["amount", "script", "coinbase"])
 def test_without_the_check_of_the_coin_the_false_funding_is_stated(world, trick, monkeypatch):
-    monkeypatch.setattr(duties, "is_agreed_coin", lambda trace: trace.funding is not None)
+    monkeypatch.setattr(standing, "is_agreed_coin", lambda trace: trace.funding is not None)
     assert is_stated(world, funding(world, trick), [funding(world, trick)])
 
 
@@ -93,5 +93,5 @@ def test_a_coin_that_is_5_deep_or_was_reorganised_away_is_not_funded(world):
 
 
 def test_without_the_depth_a_coin_that_is_5_deep_is_stated(world, monkeypatch):
-    monkeypatch.setattr(duties, "SETTLED_DEPTH", 1)
+    monkeypatch.setattr(standing, "SETTLED_DEPTH", 1)
     assert is_stated(world, funding(world), [funding(world)], depth=5)

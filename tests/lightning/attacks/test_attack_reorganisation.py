@@ -5,7 +5,7 @@ from copy import copy
 from worlds.channels import Cluster
 
 from cluster.features.channels.protocol.clients.payments import PayInvoices
-from lightning import duties, htlc_deadlines
+from lightning import htlc_deadlines, standing
 from lightning.htlc_deadlines import live_htlcs
 
 MSAT, DEPTH = 50_000_000, 5
@@ -84,6 +84,6 @@ def test_a_revoked_commitment_that_replaces_a_close_is_punished():
 
 
 def test_if_a_close_were_final_at_5_blocks_the_peer_would_keep_the_channel(monkeypatch):
-    monkeypatch.setattr(duties, "SETTLED_DEPTH", DEPTH)
-    monkeypatch.setattr(duties, "FINAL_DEPTH", DEPTH)
+    monkeypatch.setattr(standing, "SETTLED_DEPTH", DEPTH)
+    monkeypatch.setattr(standing, "FINAL_DEPTH", DEPTH)
     assert swap_a_close_for_a_revoked_state() == 0

@@ -10,7 +10,7 @@ from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of, who
 
 from cluster.features.channels.protocol.members.orders import Publish, Refused
 from cluster.features.channels.protocol.members.signing_orders import AskClaimNonces, SignClaim
-from lightning import duties
+from lightning import standing
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.htlc_duties import HtlcOutputs
 from lightning.log.tags import Tag
@@ -75,7 +75,7 @@ def end_an_exit_by_a_commitment_without_a_signature(world):
 
 
 def agree_to_any_coin(patch):
-    patch.setattr(duties, "is_agreed_coin", lambda trace: trace.funding is not None)
+    patch.setattr(standing, "is_agreed_coin", lambda trace: trace.funding is not None)
 
 
 def believe_any_clue(patch):

@@ -14,7 +14,7 @@ from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing, fee_coins_of
 from lightning.claims import Duty
-from lightning.duties import Standing, our_commitment
+from lightning.duties import our_commitment
 from lightning.forward_duties import may_state, overdue_outgoing, passed_on
 from lightning.htlc_deadlines import failure_facts, htlc_facts, overdue, without_payments
 from lightning.htlc_duties import HtlcOutputs, Knowledge, forward_rank
@@ -23,6 +23,7 @@ from lightning.log.receiving import EXIT_BLOCKS, deadlines_of
 from lightning.log.state import RULES, Channel, State
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight
+from lightning.standing import Standing
 from lightning.values import MAX_CHANNELS
 from lightning.views import ChannelView, Claim, ClaimKind
 

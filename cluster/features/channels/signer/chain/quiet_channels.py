@@ -7,11 +7,11 @@ from itertools import compress
 from operator import is_not
 from typing import NamedTuple
 
-from lightning.duties import Standing
 from lightning.group import Group
 from lightning.log.state import Channel, Stage
 from lightning.log.steps import FactKind
 from lightning.sightings import Sight, Trace, watch_of
+from lightning.standing import Standing
 from lightning.views import ChannelView
 
 
