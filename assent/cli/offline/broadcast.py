@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from assent._client.airgap.bundles import SignedByOffline
+from assent._client.airgap.answers import SignedByOffline
 from assent._client.airgap.payments import find_wanted
 from assent._client.airgap.watching import FETCH_S
 from assent._client.payments.planning.plan import following

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
-from assent._client.airgap.bundles import SignedByOffline
+from assent._client.airgap.answers import SignedByOffline
 from assent._client.airgap.payments import find_wanted
 from assent._client.airgap.relay import Relay
 from assent._client.airgap.watching import CarriedPayment

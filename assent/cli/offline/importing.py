@@ -7,13 +7,8 @@ from pathlib import Path
 import click
 from msgspec.structs import replace
 
-from assent._client.airgap.bundles import (
-    ExportedBundle,
-    NextTrip,
-    answered_request,
-    import_answer,
-    next_keygen_bundle,
-)
+from assent._client.airgap.answers import NextTrip, answered_request, import_answer
+from assent._client.airgap.bundles import ExportedBundle, next_keygen_bundle
 from assent._device.airgap.trip_checks import export_request
 from assent._device.joining.exchange import after_online_nodes, is_from_ended_set_up
 from assent._device.joining.steps import is_last_answer

@@ -12,14 +12,8 @@ from pathlib import Path
 import click
 from msgspec.structs import replace
 
-from assent._client.airgap.bundles import (
-    ExportedBundle,
-    ImportedAnswer,
-    SignedByOffline,
-    SignerStep,
-    answered_request,
-    import_answer,
-)
+from assent._client.airgap.answers import ImportedAnswer, SignedByOffline, answered_request, import_answer
+from assent._client.airgap.bundles import ExportedBundle, SignerStep
 from assent._client.airgap.relay import Relay
 from assent._client.members.news import members_if_known
 from assent._device.airgap.trip_checks import export_request, obstacle, own_request

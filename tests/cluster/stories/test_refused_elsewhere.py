@@ -10,7 +10,7 @@ from worlds.couples import HOUR_MS, CoupleWorld
 from worlds.spends import STRANGER
 from worlds.started import RESCUE
 
-from assent._client.airgap.bundles import import_answer
+from assent._client.airgap.answers import import_answer
 from assent._client.airgap.relay import Relay
 from assent._client.payments.events import ApproversExpected
 from assent._client.payments.planning.needs import PayeeRefusedBefore, report_needs

@@ -11,7 +11,8 @@ from worlds.bereft import SPARE, BereftWorld
 from worlds.changing import ChangingWorld
 from worlds.members import DAY_MS, HOUR_MS
 
-from assent._client.airgap.bundles import export_bundle, import_answer
+from assent._client.airgap.answers import import_answer
+from assent._client.airgap.bundles import export_bundle
 from assent._client.airgap.cooldowns import CancellationCarried, CooldownAnnounced
 from assent._client.airgap.relay import Relay
 from assent._device.inbox.at_node import is_open

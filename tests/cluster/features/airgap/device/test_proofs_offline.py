@@ -9,7 +9,7 @@ from worlds.air_gapped import Keeper, SafeWorld
 from worlds.message_proofs import approve_proof, signatures_of
 from worlds.proof_texts import IMITATION, PLAIN, part
 
-from assent._client.airgap.bundles import _signed
+from assent._client.airgap.answers import _signed
 from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin.signing.proof_shown import proof_lines, proof_of
 from cluster.errors import Refused, Waiting
