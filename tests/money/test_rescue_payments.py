@@ -139,7 +139,7 @@ def test_a_client_records_a_rescue_that_it_gathered_without_a_coordinator(pocket
         return SigningResult.of(view, Verdicts(world.roster))
 
     monkeypatch.setattr("assent.cli.emergency.rescue.sign_without_coordinator", gather)
-    monkeypatch.setattr("assent._client.rescue.rescue.connect_backends", lambda *_: pocket.node)
+    monkeypatch.setattr("assent._client.rescue.without_coordinator.connect_backends", lambda *_: pocket.node)
     pocket.node.sender = lambda *, is_urgent: pocket.node if is_urgent else pytest.fail("it would wait")
     if earlier_rate is not None:
         unsigned(pocket, *rescue(earlier_rate))

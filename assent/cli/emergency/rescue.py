@@ -14,13 +14,7 @@ from assent._client.parsing.values import duration_s
 from assent._client.rescue.beside import rescuer_of
 from assent._client.rescue.events import CoinsLeftOut, PhonesInvited
 from assent._client.rescue.remains import other_wallets, report_channel_wallets
-from assent._client.rescue.rescue import (
-    PhoneAccess,
-    RescueRun,
-    SignedRescue,
-    finish_without_coordinator,
-    sign_without_coordinator,
-)
+from assent._client.rescue.rescue import RescueRun, SignedRescue
 from assent._client.rescue.sweep import (
     RescuedWallet,
     RescueOrder,
@@ -28,6 +22,11 @@ from assent._client.rescue.sweep import (
     list_coins,
     plan_sweep,
     wallet_to_rescue,
+)
+from assent._client.rescue.without_coordinator import (
+    PhoneAccess,
+    finish_without_coordinator,
+    sign_without_coordinator,
 )
 from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.common.hints import hint_at_fee_option

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from assent._client.rescue.rescue import PhoneAccess
+from assent._client.rescue.without_coordinator import PhoneAccess
 from cluster.errors import UsageError
 
 __all__ = ["phone_access"]

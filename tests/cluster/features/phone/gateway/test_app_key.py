@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from assent._client.rescue.rescue import PhoneAccess, _open_gateway
+from assent._client.rescue.without_coordinator import PhoneAccess, _open_gateway
 from assent._device.directory.datadir import make_datadir, make_part
 from assent._device.phone.gateway import app_address
 from cluster.errors import StateError
