@@ -20,7 +20,7 @@ GROUPS = {
         "receive": Entry("money.receive:receive", "Show a new receiving address."),
         "pay": Entry("paying.pay:pay", "Pay an address, a named payee or a Lightning invoice."),
         "payments": Entry("money.payments:payments", "Show the status of payments, and who has approved."),
-        "history": Entry("money.balance:history", "List incoming and outgoing transactions."),
+        "history": Entry("money.history:history", "List incoming and outgoing transactions."),
         "pending": Entry("approving.approvals:pending", "List everything that waits for your answer."),
         "approve": Entry("approving.approvals:approve", "Approve a payment, a payee, a wallet or a change."),
         "refuse": Entry("approving.approvals:refuse", "Reject a payment, a payee, a wallet or a change."),

@@ -1,47 +1,33 @@
-"""`assent balance`, `coins` and `history`. A terminal gets aligned tables, and a pipe gets plain lines."""
+"""`assent balance` and `coins`. A terminal gets aligned tables, and a pipe gets plain lines."""
 
 from __future__ import annotations
 
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 import click
 from msgspec.structs import asdict
 
 from assent._client.books import holdings
-from assent._client.books.holdings import History
 from assent._client.channels.stored_capacity import Capacity
-from assent._client.payment_state.channel_history import LightningEntry
-from assent._client.payments.wording import msats
 from assent.cli.common.call import Call, common, passphrase_options
-from assent.cli.common.channel_wallets import (
-    capacities,
-    other_balances,
-    point_to_channel_books,
-    warn_of_stale_channels,
-)
-from assent.cli.common.output import Output, foreign_note
+from assent.cli.common.channel_wallets import capacities, other_balances, warn_of_stale_channels
+from assent.cli.common.output import Output
 from assent.cli.money.options import is_approver, is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.events import Level
 from cluster.errors import ClusterError, one_line
-from cluster.protocol.requests.service.wallet_results import (
-    Balance,
-    ChannelFunds,
-    Freshness,
-    HistoryEntry,
-    Utxo,
-)
+from cluster.protocol.requests.service.wallet_results import Balance, ChannelFunds, Freshness, Utxo
 from cluster.protocol.wallets.leaf_locks import LeafOpening, day
 from policy.profile.wording import remaining, sats
 
 if TYPE_CHECKING:
     from cluster.protocol.requests.service.wallet_payloads import Overview
 
-__all__ = ["balance", "coins", "history"]
+__all__ = ["balance", "coins", "joined", "quoted", "relayed_overview", "report_freshness"]
+
 
 _CURRENT_S = 60
 
@@ -68,7 +54,7 @@ def balance(call: Call, *, wallet: str) -> None:
         fetched, others = balances_at_approver(call, wallet)
         _print_balance(call.output, fetched.balance, fetched.freshness, {}, others)
         return
-    if (report := _relayed_report(call, wallet)) is not None:
+    if (report := relayed_overview(call, wallet)) is not None:
         others = {} if wallet else _balances_at_node(call, report.balance.wallet)
         _print_balance(call.output, report.balance, report.freshness, {}, others)
         return
@@ -91,7 +77,7 @@ def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
     balances = {}
     for name in sorted(set(running_channel_wallets(call.locate("client"))) - {own}):
         try:
-            if (report := _relayed_report(call, name)) is not None:
+            if (report := relayed_overview(call, name)) is not None:
                 balances[name] = report.balance
             else:
                 with watching(call, name) as synced:
@@ -102,7 +88,8 @@ def _balances_at_node(call: Call, own: str) -> dict[str, Balance]:
     return balances
 
 
-def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> Overview | None:
+def relayed_overview(call: Call, wallet: str, *, with_history: bool = False) -> Overview | None:
+    """Return the wallet service's report, or None if this device reads the wallet itself."""
     if is_approver(call):
         from assent._client.relayed.reading import fetch_report
         from assent.cli.approver_reader import reading
@@ -123,7 +110,7 @@ def _print_balance(
     channels: Mapping[str, Capacity | None],
     elsewhere: Mapping[str, Balance],
 ) -> None:
-    sync_facts = _report_freshness(output, freshness)
+    sync_facts = report_freshness(output, freshness)
     for warning in funds.leaf_warnings:
         output.talk(output.amounts(f"{warning.describe()}; {warning.cure(funds.wallet)}"), Level.WARNING)
     if not sys.stdout.isatty() and _parts(funds).keys() - {"available", "unconfirmed"}:
@@ -171,7 +158,7 @@ def coins(call: Call, *, wallet: str) -> None:
       assent coins
     """
     freshness, utxos = _read_coins(call, wallet)
-    sync_facts = _report_freshness(call.output, freshness)
+    sync_facts = report_freshness(call.output, freshness)
     call.output.give({"coins": utxos, **sync_facts}, _coins_text(utxos) if utxos else "no coins")
 
 
@@ -186,90 +173,7 @@ def _read_coins(call: Call, wallet: str) -> tuple[Freshness, Sequence[Utxo]]:
         return holdings.freshness(synced), holdings.utxos(synced)
 
 
-@click.command()
-@common
-@passphrase_options
-@wallet_option
-def history(call: Call, *, wallet: str) -> None:
-    """List the wallet's transactions, newest last.
-
-    This also broadcasts any signed payment that the network lacks. Only an approver's device needs the passphrase,
-    to ask the wallet service.
-
-    \b
-    Examples:
-      assent history
-    """
-    if (report := _relayed_report(call, wallet, with_history=True)) is not None:
-        if report.left_out:
-            call.output.talk(f"{report.left_out:,} older transactions are left out; `assent ui` shows all")
-        _print_history(call.output, History(report.history[::-1], report.unfinished), report.freshness)
-        return
-    # Imported late: `balance` needs none of the code that asks a node.
-    from assent._client.payments.commands.payment_search import look_for_payments
-    from assent._client.payments.results.signed_elsewhere import info_elsewhere, signed_elsewhere
-
-    with watching(call, wallet) as synced:
-        holdings.resend(synced)
-        if not wallet:
-            point_to_channel_books(call, synced)
-        warn_of_stale_channels(call, synced)
-        look_for_payments(None, synced)
-        for spend in signed_elsewhere(synced):
-            info = info_elsewhere(synced, spend)
-            call.output.talk(f"{call.output.amounts(info.summary)}: {info.explanation}", Level.WARNING)
-        _print_history(call.output, holdings.history(synced), holdings.freshness(synced))
-
-
-def _print_history(output: Output, result: History, freshness: Freshness) -> None:
-    sync_facts = _report_freshness(output, freshness)
-    for payment in result.unfinished:
-        state = (
-            "is signed, but not known to be on the network"
-            if payment.state == "signed"
-            else "is not signed yet"
-        )
-        output.talk(f"{payment.summary} {state}; see `assent payments`", Level.WARNING)
-    facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
-    parts = [_history_text(result)] if result.entries else []
-    if result.lightning or result.channel_changes:
-        facts |= {"lightning": result.lightning, "channel_changes": result.channel_changes}
-        parts.append(_lightning_text(output, result))
-    output.give(facts, "\n\n".join(parts) or "nothing yet")
-
-
-def _lightning_text(output: Output, result: History) -> str:
-    from assent._client.books.channel_rows import TITLES  # imported late: only the history has such rows
-
-    def line(entry: LightningEntry) -> tuple[int, int, str, str]:
-        if entry.is_loop_out:
-            return entry.time, entry.msat - (entry.fee_msat or 0), entry.payment or "", TITLES["loop-out-fee"]
-        fee = f"(fee {msats(entry.fee_msat)})" if entry.fee_msat else ""
-        excess = f"({msats(entry.overpaid_msat)} more than the invoice)" if entry.overpaid_msat else ""
-        notes = _joined(
-            f"to {entry.source}" if entry.source else "",
-            output.amounts(_joined(fee, excess)),
-            f"by {one_line(entry.member)}" if entry.member else "",
-            "" if entry.preimage or entry.member is not None else "(no receipt)",
-            foreign_note(entry.note) if entry.is_note_unverified else _quoted(entry.note),
-        )
-        return entry.time, entry.msat + entry.overpaid_msat, entry.payment or entry.payment_hash, notes
-
-    changes = ((it.time, it.msat, it.channel, TITLES[it.kind]) for it in result.channel_changes)
-    lines = sorted((*changes, *map(line, result.lightning)), key=lambda cells: cells[0])
-    times_s, amounts_msat, ids, notes = zip(*lines, strict=True)
-    return table(
-        ["TIME", *(f"{datetime.fromtimestamp(time_s).astimezone():%Y-%m-%d %H:%M}" for time_s in times_s)],
-        [
-            "THROUGH CHANNELS",
-            *(output.amounts(("-" if msat < 0 else "+") + msats(abs(msat))) for msat in amounts_msat),
-        ],
-        ["ID", *(digits[:12] for digits in ids)],
-        ["", *notes],
-    )
-
-
-def _report_freshness(output: Output, state: Freshness) -> dict[str, object]:
+def report_freshness(output: Output, state: Freshness) -> dict[str, object]:
     """Tell the user how current the wallet's chain data is, and return the same facts as JSON fields.
 
     The message gives the last synced block, and the reason if syncing failed.
@@ -337,7 +241,7 @@ def _balance_text(output: Output, funds: Balance) -> str:
 def _coins_text(utxos: Sequence[Utxo]) -> str:
     if not sys.stdout.isatty():
         return "\n".join(
-            _joined(
+            joined(
                 utxo.coin,
                 sats(utxo.sats),
                 f"{utxo.confirmations} confirmations",
@@ -355,8 +259,8 @@ def _coins_text(utxos: Sequence[Utxo]) -> str:
 
 
 def _coin_notes(utxo: Utxo, reserved: str) -> str:
-    return _joined(
-        _quoted(utxo.label),
+    return joined(
+        quoted(utxo.label),
         "(frozen)" if utxo.frozen else "",
         f"({reserved})" if utxo.promised else "",
         *map(_opening_note, utxo.leaves),
@@ -367,50 +271,11 @@ def _opening_note(opens: LeafOpening) -> str:
     return f"(leaf {opens.leaf} {'is open' if opens.is_open else f'opens about {day(opens.opens_time)}'})"
 
 
-def _history_text(result: History) -> str:
-    entries = result.entries
-    times = [f"{datetime.fromtimestamp(entry.time).astimezone():%Y-%m-%d %H:%M}" for entry in entries]
-    notes = [_history_notes(entry) for entry in entries]
-    if not sys.stdout.isatty():
-        rows = zip(times, entries, notes, strict=True)
-        return "\n".join(_joined(when, f"{entry.sats:+_}sat", entry.txid, note) for when, entry, note in rows)
-    return fitted_table(
-        ["TIME", *times],
-        ["AMOUNT", *amount_column([entry.sats for entry in entries], signed=True)],
-        ["TXID", *(entry.txid for entry in entries)],
-        ["", *notes],
-        id_column=2,
-    )
-
-
-def _history_notes(entry: HistoryEntry) -> str:
-    status = "(signed; not known to be on the network)" if entry.unsent else "(unconfirmed)"
-    if entry.reverted:
-        status = "(taken back by a reorg; not in the balance)"
-    texts = dict.fromkeys((entry.note, entry.label))
-    return _joined("" if entry.height else status, _payees(entry), *map(_quoted, texts))
-
-
-def _payees(entry: HistoryEntry) -> str:
-    if entry.channel_kind:
-        from assent._client.books.channel_rows import TITLES
-
-        return TITLES[entry.channel_kind]
-    if entry.payees > 1:
-        total = f"{sats(entry.paid_sats)} to {entry.payees:,} payees"
-        return f"{total}: {_payee(entry)} and {entry.payees - 1:,} more"
-    return entry.payee and f"to {_payee(entry)}"
-
-
-def _payee(entry: HistoryEntry) -> str:
-    from cluster.admin.signing.payee_lines import short_payee
-
-    return short_payee(entry.payee, entry.payee_status, is_claimed=entry.is_payee_claimed)
-
-
-def _quoted(label: str) -> str:
+def quoted(label: str) -> str:
+    """Return a label in quotation marks, or "" if there is none."""
     return f"“{one_line(label)}”" if label else ""
 
 
-def _joined(*cells: str) -> str:
+def joined(*cells: str) -> str:
+    """Join the cells that are not empty into one line."""
     return "  ".join(filter(None, cells))
