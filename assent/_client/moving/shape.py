@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._client.new_wallets.keygen import new_charter, present_nodes
+from assent._client.new_wallets.proposal import new_charter, present_nodes
 from cluster.devices.charter_text import Parts, Shape
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import UsageError

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from assent._client.datadir.records import wallet_of
 from assent._client.datadir.wallets import require_complete
 from assent._client.moving.shape import Wishes, successor_charter, successor_nodes
-from assent._client.new_wallets.keygen import Proposal, check_wallet_name, present_nodes, unfit_lock
+from assent._client.new_wallets.proposal import Proposal, check_wallet_name, present_nodes, unfit_lock
 from assent._client.session import ClientSession
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError

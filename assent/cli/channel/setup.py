@@ -9,7 +9,8 @@ from assent._client.channels.host_link import host_of
 from assent._client.channels.host_reliance import check_new_wallet
 from assent._client.channels.listing import dealing_key
 from assent._client.channels.opening.setup import Wishes, make_channel_wallet, plan_channel_wallet
-from assent._client.new_wallets.keygen import check_wallet_name, repeated_or_new
+from assent._client.new_wallets.keygen import repeated_or_new
+from assent._client.new_wallets.proposal import check_wallet_name
 from assent._client.parsing.values import duration_s
 from assent.cli.channel.options import LIMITS
 from assent.cli.common.call import Call, common, passphrase_options

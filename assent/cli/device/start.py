@@ -10,14 +10,9 @@ import click
 
 from assent._device.joining.prepare import setup_datadir
 from assent._device.joining.relay import air_gapped_names
-from assent._device.joining.start import (
-    DEFAULT_PORT,
-    DEFAULT_WALLET,
-    WalletOptions,
-    not_for_seller,
-    start_wallet,
-)
+from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, start_wallet
 from assent._device.joining.tiers import TiersChosen
+from assent._device.joining.wallet_options import WalletOptions, not_for_seller
 from assent._device.phone.access import stored_gateway
 from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.common.options import kdf_memory_option

@@ -7,13 +7,8 @@ from collections.abc import Mapping
 import click
 
 from assent._client.keeping import keep
-from assent._client.new_wallets.keygen import (
-    Proposal,
-    check_wallet_name,
-    make_wallet,
-    prepare_proposal,
-    repeated_or_new,
-)
+from assent._client.new_wallets.keygen import make_wallet, repeated_or_new
+from assent._client.new_wallets.proposal import Proposal, check_wallet_name, prepare_proposal
 from assent._client.parsing.values import duration_s
 from assent._client.session import ClientSession
 from assent._client.syncing.chain_position import chain_position

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 from assent._client.channels.events import CoordinatorUnchecked
 from assent._client.channels.host_link import run_call
-from assent._client.new_wallets.keygen import Proposal, make_wallet, prepare_proposal, present_nodes
+from assent._client.new_wallets.keygen import make_wallet
+from assent._client.new_wallets.proposal import Proposal, prepare_proposal, present_nodes
 from assent._client.session import ClientSession
 from cluster.devices.charter_text import Template
 from cluster.devices.queries.host_call import HostCall

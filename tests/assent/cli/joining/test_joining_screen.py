@@ -14,7 +14,7 @@ from worlds.started import RESCUE
 from assent._device.directory.setup_progress import PROGRESS_VERSION, Progress, load_progress, store_progress
 from assent._device.joining import prepare
 from assent._device.joining.owner import compare_codes
-from assent._device.joining.start import WalletOptions
+from assent._device.joining.wallet_options import WalletOptions
 from assent._device.policies.rescue_address import parse_rescue
 from assent.cli.commands import run
 from assent.cli.joining import screen

@@ -16,7 +16,8 @@ from worlds.pairings import READY, fresh_invitation, meet, raises_code, seat, ta
 from worlds.started import RESCUE
 
 from assent._device.joining import owner, start
-from assent._device.joining.start import WalletOptions
+from assent._device.joining.tiers import TiersChosen
+from assent._device.joining.wallet_options import WalletOptions, offer_tiers, tiers_of
 from assent.cli.commands import run
 from assent.cli.joining import screen, terminal_owner
 from cluster.errors import UsageError
@@ -47,9 +48,9 @@ def chooses(monkeypatch):
     def choose(*typed, **given):
         lines, options = list(typed), WalletOptions(listen="127.0.0.1:1", **given)
         monkeypatch.setattr(click.termui, "visible_prompt_func", lambda _: lines.pop(0))
-        counted = options if options.set_up else start._offer_tiers(options, "home", asked)
+        counted = options if options.set_up else offer_tiers(options, "home", asked)
         invited = start._new_invitation(counted, None, asked)
-        tiers = start._tiers(options, invited, "home", None, asked)
+        tiers = tiers_of(options, invited, "home", None, asked)
         assert not lines
         return invited, tiers
 
@@ -64,7 +65,7 @@ def test_a_script_meets_no_new_question_and_gets_no_tiers(chooses, offline):
 
 
 def test_start_offers_the_tiers_and_asks_again_for_an_unusable_amount(chooses):
-    with pytest.raises(start.TiersChosen):
+    with pytest.raises(TiersChosen):
         chooses("", "tier", "Tiers")
     typed = ("5", "0.1 BTC", "0.1btc", "40,000,000 sat")
     invited, tiers = chooses(*typed, set_up="tiers", offline=("safe",))
@@ -78,12 +79,12 @@ def test_start_offers_the_tiers_and_asks_again_for_an_unusable_amount(chooses):
 def test_a_resumed_set_up_keeps_its_amounts_and_an_approved_one_takes_no_others(chooses):
     invited, tiers = chooses("0.1btc", "0.4btc", set_up="tiers", offline=("safe",))
     other = WalletOptions("tiers", offline_above="1btc")
-    assert start._tiers(other, invited, "home", tiers, None) == Tiers(10_000_000, 10**8, "safe")
+    assert tiers_of(other, invited, "home", tiers, None) == Tiers(10_000_000, 10**8, "safe")
     approved = structs.replace(invited, kept=object())
-    assert start._tiers(WalletOptions("tiers"), approved, "home", tiers, None) == CHOSEN
+    assert tiers_of(WalletOptions("tiers"), approved, "home", tiers, None) == CHOSEN
     for each, earlier in ((approved, tiers), (structs.replace(approved, set_up="solo"), None)):
         with raises_code(UsageError, "conflicting-options"):
-            start._tiers(other, each, "home", earlier, None)
+            tiers_of(other, each, "home", earlier, None)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from worlds.controlled import call
 from worlds.mainnet_channels import MainnetNodes
 from worlds.pairings import computer, meet, seat, table
 
-from assent._device.joining.start import WalletOptions
+from assent._device.joining.wallet_options import WalletOptions
 from assent._device.selling import finish
 from assent._device.selling.finish import _attended_signer, approve_channel_wallet
 from assent._device.selling.plan import channel_charter, fills_only, receiver_name
