@@ -49,6 +49,9 @@ def service_install(call: Call, *, out: Path | None, only_print: bool, force: bo
     never in the unit: systemd keeps it encrypted, unless you give --passphrase-file. This command starts nothing, and
     prints the commands that do.
 
+    To remove a service, run `systemctl disable --now NAME` (with --user for your own) or `launchctl bootout`, and
+    delete its file and its encrypted passphrase.
+
     \b
     Examples:
       assent service install

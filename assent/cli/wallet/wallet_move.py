@@ -89,6 +89,10 @@ def move(call: Call, *, wallet: str, accept_policies: bool, leave_rest: bool, **
     ordinary payments, which each node checks against its policy. Exit code 5 means that the move is not finished.
     Repeating the command continues it, and also moves coins that have arrived since.
 
+    A recovery script with `after` keeps its date; for a later one, create a wallet and name it with --to. With --json,
+    the result has `done`, `successor`, `address`, `moved_sats`, `fee_sats`, `parts`, `left` and `default`; an error has
+    them under `move`.
+
     \b
     Examples:
       assent wallet move --exclude phone
