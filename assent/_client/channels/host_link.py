@@ -167,7 +167,7 @@ class HostLink:
         if not call.replies:
             raise PeerError(
                 f"coordinator {host.name} did not answer about the channels; check that it runs (`assent run`), and "
-                "run this command again; if it is lost, see `assent pages recover-channels`",
+                "run this command again; if it is lost, see `assent pages recover-channels#name-a-new-host`",
                 code="channel-host-unreachable",
             )
         return call.replies[host.identity]

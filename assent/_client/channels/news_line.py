@@ -115,7 +115,7 @@ class NewsLine:
         """Return the error for a host that does not answer."""
         return PeerError(
             f"coordinator {self.host.name}, which hosts the channels, does not answer; check that it runs "
-            "(`assent run`), or see `assent pages recover-channels`",
+            "(`assent run`), or see `assent pages recover-channels#name-a-new-host`",
             code="channel-host-unreachable",
         )
 

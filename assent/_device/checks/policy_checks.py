@@ -42,7 +42,8 @@ def rescue_problems(node: Node, view: WalletView) -> Iterator[Problem]:
         return
     fix = (
         f"run `{_rescue_command(node, view)}` on each device (on a phone, use Limits), with an "
-        "address of another wallet; for a policy of your own, see `assent pages rescue-everything`"
+        "address of another wallet; for a policy of your own, see "
+        "`assent pages rescue-everything#set-a-rescue-address-in-advance`"
     )
     yield Problem(ProblemCode.NO_RESCUE, text, fix)
 

@@ -170,7 +170,7 @@ class ChannelsForgotten(Event, frozen=True):
         """Return what this node cannot do yet, and what to do about it."""
         return (
             f"This node takes no part in the channels of wallet {self.wallet} until the others have let it back.\n"
-            "Keep them on; `assent pages recover-channels` has the steps."
+            "Keep them on; `assent pages recover-channels#restore-a-member` has the steps."
         )
 
 
