@@ -86,8 +86,10 @@ _CRITICAL = {
         "force](../guides/recover-channels.md)."
     ),
     "channel-disk-low": "A member has less than 2 GiB free. Below 1 GiB it only closes and claims.",
-    "channel-justice": "The peer published a revoked state, and the penalty is unconfirmed.",
-    "channel-claim-deadline": "A payment to you must be claimed on chain.",
+    "channel-justice": (
+        "The peer published a revoked state, and the penalty is unconfirmed (critical in the last 144 blocks)."
+    ),
+    "channel-claim-deadline": "A payment to you must be claimed on chain (critical in the last 12 blocks).",
     "channel-duty-late": "A forced close or claim is unsigned after 2 blocks, or unconfirmed after 12.",
     "channel-exit-coins": "The free coins cannot pay for all forced closes.",
     "channel-needs-host": "Too few members accept direct connections to close without the host.",
