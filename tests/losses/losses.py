@@ -159,7 +159,8 @@ def every_disk(desk: Operator, printed: str) -> None:
         desk.types(give, name)
         desk.types(insist, name, 0, NOTHING_TO_END)
     desk.place = MINE
-    desk.gathers(seed_phrases[0])
+    _, rescue = part(DISK, "4. Move the coins", 2)
+    desk.gathers(seed_phrases[0], f"{rescue} --coins coins.json")
 
 
 def every_disk_but_no_words(desk: Operator, printed: str) -> None:

@@ -113,8 +113,8 @@ class Operator(Machines):
             self.answered(*people)
         self.moved()
 
-    def gathers(self, at: str) -> None:
-        """The nodes that run send everything away without a coordinator."""
+    def gathers(self, at: str, line: str = "") -> None:
+        """The nodes that run send everything away without a coordinator, by `line` if the page has its own."""
         [ask] = steps(RESCUE, "3. Request the rescue", 1)
         self.types(ask, at, 2)
         assert "scantxoutset" in str(self.shown)
@@ -124,7 +124,7 @@ class Operator(Machines):
             self.types(write, at)
             self.cosigns(export, rescue, finish, at)
         else:
-            self.types(steps(RESCUE, "Without a chain backend", 2)[1], at)
+            self.types(line or steps(RESCUE, "Without a chain backend", 2)[1], at)
             self.answered()
         self.moved()
 
