@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from policy.comparing.diff import MAX_STEPS
-from policy.comparing.effort import Effort, TooHard
+from policy.comparing.implying import Effort, TooHard
 from policy.comparing.layers import layers_of
 from policy.comparing.strictness import at_least_as_strict_but_for_proofs
 from policy.profile.profile import Profile

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.parts import Part
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.changes.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import PolicyAnswer, PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.roster.roster import Roster

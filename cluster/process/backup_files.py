@@ -31,7 +31,7 @@ from cluster.protocol.wallets.backup import (
     write_backup,
 )
 from cluster.protocol.wallets.backup_channels import channels_in, rules_in, settings_in
-from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.backup_file import swaps_in
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.node import Node
 from cluster.signer.node.wallets.wallet_proposals import WalletProposal

@@ -10,11 +10,29 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from policy.comparing.effort import Effort
 from policy.judging.when.condition import read_flag
 from policy.judging.when.conditions import CONDITIONS
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.profile.values import CoinSet, Destinations, Hours, Words
+
+# Limits the work spent on proving one policy stricter than another, so a hostile policy cannot stall a node.
+
+
+class TooHard(Exception):
+    """Comparing two policies took too many steps, so neither is proved to be stricter."""
+
+
+@dataclass(slots=True)
+class Effort:
+    """The number of steps left for comparing two policies. One step is roughly one comparison of two conditions."""
+
+    left: int
+
+    def spend(self, steps: int) -> None:
+        """Use up `steps`, raising TooHard if that exceeds the limit."""
+        self.left -= steps
+        if self.left < 0:
+            raise TooHard
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,8 +11,19 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 from policy.comparing.demands import at_least_the_action, at_least_the_signers
-from policy.comparing.effort import Effort
-from policy.comparing.implying import Fit, Ground, Held, Known, clash, covers, denied, fits, implies, may_fit
+from policy.comparing.implying import (
+    Effort,
+    Fit,
+    Ground,
+    Held,
+    Known,
+    clash,
+    covers,
+    denied,
+    fits,
+    implies,
+    may_fit,
+)
 from policy.comparing.layers import Layer, Layers, rescue_ways
 from policy.comparing.proofs import at_least_as_strict_on_proofs
 from policy.profile.change_rule import ChangeRule

@@ -14,8 +14,8 @@ from policy.judging.facts import Facts
 from policy.judging.granting import covering, left_of
 from policy.judging.judge import judge
 from policy.judging.layer import matching_tiers
+from policy.judging.passed_over import restored_budget
 from policy.judging.rescuing import is_rescue
-from policy.judging.used_up import restored_budget
 from policy.judging.when.condition import CHAIN
 from policy.judging.when.conditions import CONDITIONS, said_of
 from policy.profile.actions import Action

@@ -27,7 +27,7 @@ from cluster.io.storage.files import write_private
 from cluster.process.lending import LentKeys
 from cluster.process.settings.config import Config, write_config
 from cluster.protocol.members.statements import Edits, NodeEdits
-from cluster.protocol.messages.changes.changed_parts import ChangedPart, PartRow
+from cluster.protocol.messages.changes.payees import ChangedPart, PartRow
 from cluster.protocol.messages.spending.offline import BundleAsk
 from cluster.signer.judge.profiles import Texts
 

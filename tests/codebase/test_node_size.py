@@ -49,6 +49,7 @@ OPTIONAL = (
     "frost.locks",
     "frost.nested",
     "lightning",
+    "policy.comparing.edits",
     "policy.explaining",
     "policy.exposure",
     "policy.judging.proofs",

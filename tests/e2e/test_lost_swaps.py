@@ -12,7 +12,7 @@ from worlds.swaps import invoice, locking, swap_for
 from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.protocol.wallets.backup import read_backup
-from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.backup_file import swaps_in
 from taproot.lightning.swaps import write_swap
 
 NODES = ("home", "phone", "offline")

@@ -21,7 +21,7 @@ from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour
 from cluster.features.phone.device.wallet.typed import Typed
 from cluster.protocol.requests.service.wallet_payloads import ConfirmDraft, DraftTransfer, GetOverview, Payee
-from cluster.protocol.wallets.backup_swaps import swap_lines
+from cluster.protocol.wallets.backup_file import swap_lines
 from taproot import Network, OutPoint, WalletPath, address_to_script, read_spend
 from taproot.build import build_refund
 from taproot.lightning.invoices import read_invoice

@@ -20,7 +20,7 @@ from cluster.protocol.records.log import Record
 from cluster.protocol.records.signer.swaps import SwapRecord
 from cluster.protocol.records.table import note
 from cluster.protocol.wallets.backup import MAX_FILE_BYTES
-from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.backup_file import swaps_in
 from cluster.protocol.wallets.wallet import Wallet
 from taproot.lightning.invoices import NotProven
 from taproot.lightning.swaps import read_swap, write_swap

@@ -7,8 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from assent._client.books.channels import Position, Positions
-from assent._client.books.loop_outs import claim_transfers
+from assent._client.books.channels import Position, Positions, claim_transfers
 from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.unexplained import Amount, Differences, differences, newer_receipts_msat
 from assent._client.payment_state.channel_history import moved_amounts

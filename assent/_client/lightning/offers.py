@@ -16,7 +16,7 @@ from assent._client.payment_state.database.unrecorded import Fact, note_fact
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import Refused, UsageError
 from cluster.io.walletdb.provider import LEAST_BLOCKS, ask_provider
-from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swap_history import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
 from cluster.protocol.inputs.destinations import check_has_amount
 from taproot import Invoice

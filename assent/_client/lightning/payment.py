@@ -25,7 +25,7 @@ from assent._client.payments.results.results import Outcome, PaymentInfo
 from assent._client.payments.wording import shown_txid
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, PeerError, Refused, Waiting
-from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swap_history import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
 from cluster.protocol.records.client.payments import StopReason
 from taproot import Invoice

@@ -10,7 +10,7 @@ from threading import Thread
 from assent._client.syncing.state import SyncedWallet
 from chain.connector import Connector
 from cluster.io.walletdb.provider import Report, ask_status, host_of
-from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swap_history import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
 
 __all__ = ["connector_of", "provider_status", "refresh_reports", "summary", "next_step"]

@@ -15,7 +15,7 @@ from assent._client.payments.planning.once import check_unpaid
 from assent._client.syncing.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import UsageError
-from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swap_history import SwapState
 from cluster.io.walletdb.swaps import StoredSwap
 from cluster.protocol.records.client.payments import PaymentKind
 from taproot import Invoice, script_to_address

@@ -15,8 +15,8 @@ from assent._client.parsing.named_payees import payee_or_wallet
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import read_user_file
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
+from cluster.protocol.inputs.destinations import unspaced_address
 from cluster.protocol.inputs.sources import linked_source
-from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table, read_table, words_of
 from cluster.protocol.inputs.text import MAX_WARNINGS, Kept, TextError
 from cluster.protocol.inputs.unread_addresses import unread_warnings

@@ -17,6 +17,7 @@ from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount,
 from cluster.protocol.inputs.destinations import (
     Destination,
     invoice_to_pay,
+    joined_groups,
     looks_like_payee,
     names_invoice,
     payee_name,
@@ -24,7 +25,6 @@ from cluster.protocol.inputs.destinations import (
 from cluster.protocol.inputs.likeness import name_looks
 from cluster.protocol.inputs.names import check_unlike, may_be_label, unclear_name
 from cluster.protocol.inputs.sources import Source, linked_source, names_source, read_source
-from cluster.protocol.inputs.spaced_addresses import joined_groups
 from policy.profile.named_wallets import WALLET
 from policy.profile.wording import sats, shown
 from taproot import Invoice, Network, least_sats

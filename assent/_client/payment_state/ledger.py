@@ -23,10 +23,10 @@ from assent._client.payment_state.database.unrecorded import has_due_facts, lay_
 from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.refused_coins import RefusedCoins
 from assent._client.payment_state.rules.machine import PaymentState
-from assent._client.payment_state.turns import LockTurns
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.io.presence import exists
+from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.witness import Witness
 from cluster.io.walletdb.database import WalletDb
 from cluster.io.walletdb.labels import pass_on_labels
@@ -42,6 +42,12 @@ _REPORT_EVERY = 50_000
 _MAX_CACHED_STATES = 4
 
 _UNCONFIRMED_ATTEMPTS = "SELECT txid FROM tx CROSS JOIN payment_attempt USING (txid) WHERE height IS NULL"
+
+TURN_S = 1.0
+"""How long one user may have the lock, in all, before it lets the others in."""
+
+_ASIDE_S = 0.1
+"""A waiting command retries twice in this time."""
 
 
 class PaymentsIndexed(Event, frozen=True):
@@ -251,3 +257,32 @@ class Ledger:
             if first:  # a rebuild is long enough already
                 index_backlog(db, self.book)
             db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))
+
+
+# Makes a busy user of the client's lock leave it free now and then. Those who wait for it only poll.
+
+
+class LockTurns:
+    """Keeps the time for which one thread has held the client's lock."""
+
+    def __init__(self) -> None:
+        self._held_s = self._left_at = 0.0
+        self._contention = 0
+
+    def give_way(self, datadir: DataDir) -> None:
+        """Pause if the turn is over and somebody has waited for the lock. Do not hold the lock."""
+        if self._held_s < TURN_S:
+            return
+        self._held_s, before, self._contention = 0.0, self._contention, datadir.contention_stamp()
+        if before != self._contention:
+            time.sleep(max(0.0, self._left_at + _ASIDE_S - time.monotonic()))
+
+    @contextmanager
+    def holding(self) -> Iterator[None]:
+        """Count a `with` block towards the turn."""
+        start = time.monotonic()
+        try:
+            yield
+        finally:
+            self._left_at = time.monotonic()
+            self._held_s += self._left_at - start

@@ -19,7 +19,7 @@ from cluster.io.presence import exists
 from cluster.io.state_store.batches import Position
 from cluster.io.state_store.findings import Code, StoreFault
 from cluster.io.state_store.reading import batches_between
-from cluster.io.storage.copying import remove_with_logs
+from cluster.io.storage.database import remove_with_logs
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import fsync_directory, move
 from cluster.io.storage.store import Store

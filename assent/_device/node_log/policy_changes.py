@@ -14,8 +14,13 @@ from assent._device.node_log.state import NodeState, PastPolicy
 from cluster.protocol.board.payee_words import amount_line
 from cluster.protocol.board.statements import parse, statement_id
 from cluster.protocol.messages.changes.board import StatementKind
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
-from cluster.protocol.messages.changes.payees import PayeeReport, PayeeState, ProposedAmounts, ProposedPayee
+from cluster.protocol.messages.changes.payees import (
+    ChangedPart,
+    PayeeReport,
+    PayeeState,
+    ProposedAmounts,
+    ProposedPayee,
+)
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.board import StatementKept

@@ -24,8 +24,7 @@ from cluster.protocol.messages.codec import stored_message
 from cluster.protocol.messages.kinds import ApproverReply, Decision, Request
 from cluster.protocol.messages.spending.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.types import SignedMessage
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
-from cluster.protocol.records.channel.channels import ChannelVerdictRecord
+from cluster.protocol.records.channel.channels import ChannelVerdictRecord, PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ApproverReplyRecord,

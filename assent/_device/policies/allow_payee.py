@@ -23,9 +23,8 @@ from cluster.errors import UsageError, one_line
 from cluster.io.settings.files import READERS, SettingsError, profile_of_text, profile_of_texts
 from cluster.io.settings.payees import has_payee, payee_lists, with_payee
 from cluster.protocol.board.payee_words import REASONS
-from cluster.protocol.inputs.destinations import read_policy_payee
+from cluster.protocol.inputs.destinations import read_policy_payee, unspaced_address
 from cluster.protocol.inputs.proposed_payees import DESCRIPTOR_ADDRESSES, is_descriptor, list_item
-from cluster.protocol.inputs.spaced_addresses import unspaced_address
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
 from policy.profile.named_wallets import SPELLING, WALLET, NamedWallet

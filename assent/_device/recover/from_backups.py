@@ -71,7 +71,7 @@ from cluster.protocol.wallets.backup import (
     write_backup,
 )
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channels_in, settings_in
-from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.backup_file import swaps_in
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.wallet import Wallet

@@ -17,7 +17,7 @@ from assent._device.renewal.late_loop_outs import late_loop_outs
 from assent.events import Progress
 from cluster.errors import ClusterError, StateError
 from cluster.io.presence import paths_in
-from cluster.io.storage.copying import remove_with_logs
+from cluster.io.storage.database import remove_with_logs
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.store import Store
 from cluster.io.storage.witness import Witness

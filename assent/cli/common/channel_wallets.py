@@ -7,8 +7,7 @@ from contextlib import closing, suppress
 
 from assent._client.books.holdings import balance
 from assent._client.channels.overview import channel_wallet_ids
-from assent._client.channels.status.current_capacity import current_capacity
-from assent._client.channels.stored_capacity import Capacity, read_capacity
+from assent._client.channels.stored_capacity import Capacity, current_capacity, read_capacity
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from assent.cli.common.call import Call, common
-from assent.cli.common.terminal import in_btc
+from assent.cli.common.output import in_btc
 from cluster.errors import UsageError
 from cluster.io.presence import exists
 

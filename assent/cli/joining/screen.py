@@ -13,8 +13,7 @@ from itertools import zip_longest
 from assent._device.checks.checklist import ChecklistItem, checklist
 from assent._device.joining.finish import PairedWallet
 from assent._device.joining.owner import Invite, PlanReview
-from assent.cli.common.output import Output
-from assent.cli.common.terminal import btc_and_sat
+from assent.cli.common.output import Output, btc_and_sat
 from assent.cli.joining.phone_codes import code_block, how_to_use, is_local
 from assent.events import Level
 from cluster.errors import one_line

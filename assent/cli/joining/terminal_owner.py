@@ -12,9 +12,8 @@ from assent._device.joining.owner import Count, Invite, PlanReview, TierAmount
 from assent._device.policies.rescue_address import NO_RESCUE
 from assent.cli.common.call import Call
 from assent.cli.common.mainnet import typed_acknowledgement
-from assent.cli.common.output import Output, words_table
+from assent.cli.common.output import Output, btc_and_sat, words_table
 from assent.cli.common.seed_phrase import CLEAR, NEEDS_BACKUP
-from assent.cli.common.terminal import btc_and_sat
 from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines, warning_lines
 from assent.events import Level
 from cluster.errors import UsageError

@@ -7,7 +7,7 @@ from msgspec.structs import asdict
 from assent._client.lightning.swaps import SwapInfo
 from assent.cli.common.output import Output
 from assent.cli.lightning.invoice_view import invoice_lines
-from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swap_history import SwapState
 from policy.profile.wording import sats
 
 __all__ = ["list_entry", "swap_facts", "swap_lines"]

@@ -6,7 +6,7 @@ import shutil
 import textwrap
 from collections.abc import Sequence
 
-from assent.cli.common.terminal import btc_and_sat
+from assent.cli.common.output import btc_and_sat
 
 __all__ = ["amount_column", "fitted_table", "table"]
 

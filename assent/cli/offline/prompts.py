@@ -19,9 +19,8 @@ from assent._device.airgap.confirmation import (
 from assent._device.airgap.members import reviewed
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.members.reviewing import Review
-from assent.cli.common.output import Output, words_table
+from assent.cli.common.output import Output, with_btc, words_table
 from assent.cli.common.prompts import confirmed_by_user
-from assent.cli.common.terminal import with_btc
 from assent.cli.member.screens import show_review
 from assent.cli.request_rows import closing_rows, spend_rows, with_levels
 from assent.events import Level

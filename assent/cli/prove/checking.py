@@ -15,7 +15,7 @@ from assent._client.proofs.proof_file import AddressProof, ReservesText, read_pr
 from assent._client.proofs.refusals import outer_space, pasted_character
 from assent._device.directory.locating import NETWORKS, find_datadir
 from assent.cli.common.call import Call
-from assent.cli.common.terminal import btc_and_sat
+from assent.cli.common.output import btc_and_sat
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from cluster.admin.dates import local_date
 from cluster.admin.signing.proof_shown import text_rows

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from cluster.admin.control.pending import Difference
 from cluster.io.settings.named_amounts import NamedAmount
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import ChangedPart
 from cluster.protocol.requests.changes.amount_changes import AmountChange
 from cluster.protocol.requests.changes.destinations_shown import DestinationShown
 

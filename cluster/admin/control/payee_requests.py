@@ -10,7 +10,7 @@ from cluster.admin.control.pending import AmountsProposed, PayeeProposed, Propos
 from cluster.admin.control.request_fields import Json, Text
 from cluster.admin.control.requests import Request
 from cluster.errors import UsageError
-from cluster.protocol.messages.changes.changed_parts import ChangedPart, ChangedParts
+from cluster.protocol.messages.changes.payees import ChangedPart, ChangedParts
 
 __all__ = [
     "GetOurWallets",

@@ -15,7 +15,7 @@ from cluster.io.settings.carried_edits import with_edits
 from cluster.io.settings.payees import with_payee, without_payee, without_scripts
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_words import title
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import ChangedPart
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changes.amount_changes import amount_keys, is_lowering
 from cluster.signer.judge.profiles import Texts, texts_of

@@ -24,9 +24,9 @@ from cluster.signer.judge.listed_payees import blocked_lists
 from cluster.signer.node.node import Node
 from policy.judging.facts import Facts as PolicyFacts
 from policy.judging.judge import judge as judge_by
+from policy.judging.passed_over import used_up
 from policy.judging.rescuing import is_rescue
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS
-from policy.judging.used_up import used_up
 from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.spend_words import Unusual

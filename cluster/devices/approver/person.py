@@ -21,7 +21,7 @@ from cluster.devices.approver.person_requests import RequestView, sign_rejection
 from cluster.devices.approver.policy_search import PolicySearch
 from cluster.devices.client_views import ENDED, NodeView, check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
-from cluster.devices.polling import Polling
+from cluster.devices.following import Polling
 from cluster.devices.queries.service_call import ServiceCall
 from cluster.protocol.board.moves import is_moved
 from cluster.protocol.board.payee_drafts import Draft
@@ -34,7 +34,7 @@ from cluster.protocol.members.proposing import answer, propose
 from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.changes.freezes import RunningFreezes
-from cluster.protocol.messages.changes.policy_queries import PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import PolicyQueryRelay
 from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, open_inner
 from cluster.protocol.messages.kinds import (
     NO_ID,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.devices.greetings import Greetings
 from cluster.protocol.machine.turn import Topic, Turn
-from cluster.protocol.messages.changes.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import PolicyAnswer, PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.changes.policy_answers import ActivePolicy, open_policy, single_use_key

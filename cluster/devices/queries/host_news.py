@@ -6,7 +6,7 @@ from collections import deque
 from dataclasses import dataclass, field
 
 from cluster.devices.client_views import SigningView
-from cluster.devices.polling import Polling
+from cluster.devices.following import Polling
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.codec import Message

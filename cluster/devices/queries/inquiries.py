@@ -10,7 +10,6 @@ from cluster.devices.device import Device, Enrolled
 from cluster.devices.greetings import Greetings
 from cluster.devices.queries.activity import ActivitySearch, OwnRequestSearch
 from cluster.devices.queries.host_call import HostCall
-from cluster.devices.queries.host_news import HostNews
 from cluster.protocol.machine.courier import Courier
 from cluster.protocol.machine.pacing import ATTENDED_PAUSE_MS, Backoff
 from cluster.protocol.machine.step import Now, Step
@@ -21,6 +20,7 @@ from cluster.protocol.records.channel.channels import HostNamed
 from cluster.protocol.wallets.wallet import Wallet
 
 if TYPE_CHECKING:
+    from cluster.devices.queries.host_news import HostNews
     from cluster.devices.queries.service_call import ServiceCall
     from cluster.devices.queries.swap_search import SwapSearch
     from cluster.devices.queries.wallet_search import WalletSearch

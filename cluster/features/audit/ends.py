@@ -20,7 +20,7 @@ from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, Message, header_of
 from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Kind, Status
 from cluster.protocol.messages.states import StatusState
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.held import WalletHeld
 from cluster.protocol.records.journal import (
     CharterRecord,

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from cluster.features.audit.messages import Stated
 from cluster.features.audit.record_logs import RecordLog
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import (
     ClosedRecord,
     FinalRecord,

@@ -11,7 +11,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.policy_parts import Part, changed_parts, parts_of
 from cluster.io.settings.policy_text import Section, read_values
 from cluster.io.settings.text_spans import with_values
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import ChangedPart
 from cluster.protocol.requests.changes.amount_changes import PartsDiffer, check_parts
 from cluster.protocol.requests.changes.part_amounts import UNLIMITED, unit_at
 

@@ -10,7 +10,7 @@ from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.policy_parts import Part, parts_of
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.protocol.inputs.amounts import amount_sats
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import ChangedPart
 from cluster.protocol.requests.changes.amount_changes import value_of
 from cluster.protocol.requests.changes.part_amounts import UNLIMITED, PartAmount, WalletShape, amounts_in
 from policy.profile.ready_amounts import TIERS_BUDGET_FACTOR

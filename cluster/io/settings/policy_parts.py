@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from cluster.io.settings.strict_yaml import parse_settings
-from cluster.protocol.messages.changes.changed_parts import MAX_VALUE_CHARS, ChangedPart, PartRow
+from cluster.protocol.messages.changes.payees import MAX_VALUE_CHARS, ChangedPart, PartRow
 from cluster.protocol.requests.changes.part_amounts import EVIL_NODES, UNLIMITED, unit_at
 from curve import tagged_hash
 from policy.profile import tree

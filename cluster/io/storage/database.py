@@ -9,7 +9,6 @@ from pathlib import Path
 
 from cluster.errors import StateError
 from cluster.io.presence import exists
-from cluster.io.storage.copying import remove_with_logs
 from cluster.io.storage.files import check_private_file, move
 from cluster.io.storage.schema import (
     MAX_BODY_BYTES,
@@ -128,3 +127,12 @@ def unreadable(path: Path, error: Exception) -> StateError:
         f"{path}: the database is damaged ({reason}); restore a copy, or run `assent recover`",
         code="database-damaged",
     )
+
+
+# Removes the files that an interrupted copy or creation of a database leaves behind.
+
+
+def remove_with_logs(path: Path) -> None:
+    """Delete a database file and its `-wal`, `-shm` and `-journal` files, if they exist."""
+    for suffix in ("", "-wal", "-shm", "-journal"):
+        path.with_name(path.name + suffix).unlink(missing_ok=True)

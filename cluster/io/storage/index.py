@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from cluster.errors import StorageFault
-from cluster.io.storage.copying import remove_with_logs
+from cluster.io.storage.database import remove_with_logs
 from cluster.io.storage.files import create_private
 from cluster.protocol.messages.release import RELEASE
 from cluster.protocol.records.log import Head

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 
 from chain.source import ChainTx
 from cluster.io.walletdb.database import WalletDb
-from cluster.io.walletdb.states import SwapState
 from taproot import OutPoint, Swap
 
 _LATE_BLOCKS = 4_032
@@ -157,3 +157,15 @@ def locked_by(seen: ChainTx, offered: StoredSwap) -> dict[OutPoint, int]:
         for vout, (script, sats) in enumerate(seen.pays)
         if script == offered.script
     }
+
+
+# The states of swaps. The values appear in output that scripts parse.
+
+
+class SwapState(StrEnum):
+    """The state of a submarine swap."""
+
+    OFFERED = "offered"
+    LOCKED = "locked"
+    PAID = "paid"
+    REFUNDED = "refunded"

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_words import OTHER_AMOUNTS, PARTLY
-from cluster.protocol.messages.changes.changed_parts import ChangedPart, PartRow
+from cluster.protocol.messages.changes.payees import ChangedPart, PartRow
 from cluster.protocol.requests.changes.amount_changes import amount_key
 from cluster.protocol.requests.changes.part_amounts import unit_at
 from cluster.protocol.requests.changes.payee_proposals import UNCHANGED

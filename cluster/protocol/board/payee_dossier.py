@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from cluster.protocol.board.statements import Kept
 from cluster.protocol.inputs.proposed_payees import scripts_of
 from cluster.protocol.messages.changes.board import StatementKind
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
 from cluster.protocol.messages.changes.payees import (
+    ChangedPart,
     Demand,
     PayeeReport,
     PayeeState,

@@ -12,8 +12,13 @@ from cluster.protocol.board.payee_dossier import Dossier
 from cluster.protocol.board.payee_names import payees_named
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.changes.board import StatementKind
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
-from cluster.protocol.messages.changes.payees import MAX_ADDRESSES, PayeeState, ProposedAmounts, ProposedPayee
+from cluster.protocol.messages.changes.payees import (
+    MAX_ADDRESSES,
+    ChangedPart,
+    PayeeState,
+    ProposedAmounts,
+    ProposedPayee,
+)
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import chain, islice
 from typing import NamedTuple
 
-from cluster.protocol.inputs.spaced_addresses import unspaced_address
+from cluster.protocol.inputs.destinations import unspaced_address
 from cluster.protocol.inputs.text import TextError, lines_of
 
 __all__ = ["Row", "Table", "read_table", "words_of"]

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterator
 from itertools import chain
 
-from cluster.protocol.inputs.spaced_addresses import unspaced_address
+from cluster.protocol.inputs.destinations import unspaced_address
 from cluster.protocol.inputs.tables import Row, Table
 from cluster.protocol.inputs.text import Kept
 from policy.profile.wording import shown

@@ -30,8 +30,14 @@ from cluster.protocol.messages.changes.freezes import (
     RunningFreezes,
 )
 from cluster.protocol.messages.changes.members import Members
-from cluster.protocol.messages.changes.policies import PolicyChange, PolicyConsent, PolicyEnded
-from cluster.protocol.messages.changes.policy_queries import PolicyAnswer, PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import (
+    PolicyAnswer,
+    PolicyChange,
+    PolicyConsent,
+    PolicyEnded,
+    PolicyQuery,
+    PolicyQueryRelay,
+)
 from cluster.protocol.messages.changes.stored_payees import (
     StoredAddition,
     StoredAmounts,
@@ -83,8 +89,7 @@ from cluster.protocol.messages.spending.held import (
     HeldWallet,
     HeldWalletId,
 )
-from cluster.protocol.messages.spending.instructions import Instruction
-from cluster.protocol.messages.spending.intent import Intent
+from cluster.protocol.messages.spending.intent import Instruction, Intent
 from cluster.protocol.messages.spending.offline import (
     Bundle,
     BundleAnswer,

@@ -21,6 +21,9 @@ NO_ID = bytes(32)
 MESSAGE_LIFE_MS = 60_000
 """The default lifetime of a message."""
 
+TICKET_BYTES = 16
+"""The length of the random token that lets a phone fetch something from its gateway."""
+
 Bytes16 = Annotated[bytes, Meta(min_length=16, max_length=16)]
 Bytes32 = Annotated[bytes, Meta(min_length=32, max_length=32)]
 Bytes33 = Annotated[bytes, Meta(min_length=33, max_length=33)]

@@ -12,8 +12,14 @@ from typing import Protocol
 from cluster.protocol.inputs.likeness import address_looks, name_looks
 from cluster.protocol.messages.codec import BadMessage, header_of, stored_message
 from cluster.protocol.messages.kinds import Request, SignedMessage
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
-from cluster.protocol.records.channel.channels import ChannelHtlcsRecord, ChannelItemRecord, HostPaymentRecord
+from cluster.protocol.records.channel.channels import (
+    ChannelHtlcsRecord,
+    ChannelItemRecord,
+    HostPaymentRecord,
+    PaymentBooked,
+    PaymentsEnded,
+    PaymentsRolledUp,
+)
 from cluster.protocol.records.journal import (
     AnswerRecord,
     ClosedRecord,

@@ -17,7 +17,6 @@ from cluster.protocol.records.changes import (
     ChangeProposed,
     ConsentRecord,
 )
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.protocol.records.channel.channels import (
     ChannelAddressRecord,
     ChannelCloseDue,
@@ -35,6 +34,9 @@ from cluster.protocol.records.channel.channels import (
     ChannelVerdictRecord,
     HostNamed,
     HostPaymentRecord,
+    PaymentBooked,
+    PaymentsEnded,
+    PaymentsRolledUp,
 )
 from cluster.protocol.records.held import SessionRecord, WalletHeld
 from cluster.protocol.records.journal import (

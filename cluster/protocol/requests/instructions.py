@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from cluster.protocol.messages.codec import BadMessage, Identity, open_inner, seal_message
 from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind, SignedMessage
-from cluster.protocol.messages.spending.instructions import Instruction
+from cluster.protocol.messages.spending.intent import Instruction
 
 __all__ = ["is_instruction", "sign_instruction"]
 

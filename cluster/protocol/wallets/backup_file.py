@@ -15,7 +15,7 @@ from cluster.protocol.messages.release import RELEASE, UNNUMBERED, newer_data_te
 from cluster.protocol.wallets.backup_channels import NO_RULES, Rules, channel_lines, rules_in
 from cluster.protocol.wallets.backup_codes import BackupError, checksum
 from cluster.protocol.wallets.backup_contents import VERSION, Backup, Decoded, OtherWallet, Sharing
-from cluster.protocol.wallets.backup_swaps import swap_lines
+from curve import tagged_hash
 
 FORMAT = "assent-backup"
 """The value of the file's `format` field."""
@@ -25,6 +25,9 @@ LINKED_VERSION = 2
 
 RESHARED_VERSION = 3
 """The format version of a file whose links include a change of nodes."""
+
+MAX_SWAP_BYTES = 512 * 1024
+"""Size limit of the swap terms in one file: enough for about the newest thousand swaps."""
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -173,3 +176,43 @@ def from_file(data: bytes) -> Decoded:
     if checksum(encoded) != file.checksum:
         raise BackupError("this backup is damaged (checksum mismatch); use another copy")
     return Decoded(backup, (file.wallet, file.network, file.descriptor), rules_in(data))
+
+
+# Stores Lightning swap terms in a backup file, outside its checksum so that new swaps do not outdate old copies.
+
+
+class _Swaps(msgspec.Struct):
+    swaps: tuple[str, ...] = ()
+
+
+def swap_lines(newest_first: Iterable[bytes]) -> tuple[str, ...]:
+    """Encode as many recent swaps as fit in a backup file. Return them oldest first, as checksummed hex strings."""
+    lines, size = [], 0
+    for terms in newest_first:
+        size += len(terms)
+        if size > MAX_SWAP_BYTES:
+            break
+        lines.append(_line(terms))
+    return tuple(reversed(lines))
+
+
+def swaps_in(file: bytes) -> tuple[list[bytes], int]:
+    """Return (the serialised swaps in a backup file, the number skipped as damaged). QR backups contain no swaps."""
+    try:
+        lines = msgspec.json.decode(file, type=_Swaps).swaps
+    except (msgspec.MsgspecError, ValueError, RecursionError):
+        return [], 0
+    intact = [terms for line in lines if (terms := _terms(line))]
+    return intact, len(lines) - len(intact)
+
+
+def _line(terms: bytes) -> str:
+    return (terms + tagged_hash("assent/backup/swap", terms)[:4]).hex()
+
+
+def _terms(line: str) -> bytes:
+    try:
+        terms = bytes.fromhex(line)[:-4]
+    except ValueError:
+        return b""
+    return terms if _line(terms) == line else b""

@@ -14,7 +14,7 @@ from cluster.protocol.machine.restoring import replaying
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.codec import Message, open_inner
 from cluster.protocol.messages.kinds import Kind
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channel.channels import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import (
     FrozenRecord,
     JudgedRecord,

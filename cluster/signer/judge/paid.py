@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import astuple, replace
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
+from cluster.protocol.records.channel.channels import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import Suspended
 from cluster.protocol.records.past import RecordLog, hash_mark, intent_mark, paid_mark, rollups_mark

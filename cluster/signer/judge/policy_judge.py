@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.kinds import NO_ID, Decision
-from cluster.protocol.records.channel.channel_payments import BookingRecord
+from cluster.protocol.records.channel.channels import BookingRecord
 from cluster.protocol.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import LinkRecord

@@ -21,10 +21,9 @@ from policy.judging import tags
 from policy.judging.facts import (
     Facts,
 )
-from policy.judging.passed_over import passed_over
+from policy.judging.passed_over import passed_over, used_up
 from policy.judging.rescuing import is_rescue
 from policy.judging.tags import awaits_chain
-from policy.judging.used_up import used_up
 from policy.profile.profile import Profile
 from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Outcome, Reason

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.protocol.machine.step import Now
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import NodeJoined, SeatTaken

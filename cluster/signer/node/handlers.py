@@ -34,7 +34,7 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.spending.offline import BundleReply
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.changes import ChangeListsProposed
-from cluster.protocol.records.channel.channel_payments import BookingRecord
+from cluster.protocol.records.channel.channels import BookingRecord
 from cluster.protocol.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord
 from cluster.protocol.records.log import NO_ANCHOR, Anchored, Head
 from cluster.protocol.records.log import Body as Entry
@@ -55,8 +55,7 @@ from cluster.signer.node.deciding.dry_runs import DryRunHandler
 from cluster.signer.node.deciding.intake import PROOFS_FEATURE
 from cluster.signer.node.deciding.rescue_gate import RescueGate
 from cluster.signer.node.deciding.swaps import SwapHandler
-from cluster.signer.node.freezes.freezes import FreezeHandler
-from cluster.signer.node.freezes.running_freezes import FreezePasser
+from cluster.signer.node.freezes.freezes import FreezeHandler, FreezePasser
 from cluster.signer.node.members.dealing import DealingHandler
 from cluster.signer.node.members.members import MemberHandler
 from cluster.signer.node.policies.policies import PolicyHandler

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from worlds.boards import act, authors_of, holders, sign
 from worlds.members import MemberWorld
 
-from cluster.protocol.board.backlog import Backlog
+from cluster.protocol.board.link import Backlog
 from cluster.protocol.board.statements import statement_id
 from cluster.protocol.board.table import DAY_MS, RECEIPTED, RULES
 from cluster.protocol.machine.step import Now

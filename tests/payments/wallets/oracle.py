@@ -26,7 +26,7 @@ from chain.source import ChainTx
 from cluster.features.channels.protocol.members.payment_orders import PaymentJudged
 from cluster.protocol.messages.codec import header_of, open_message
 from cluster.protocol.messages.kinds import Decision, Kind
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import AnswerRecord, FinalRecord, SignedRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.payment_orders import is_order

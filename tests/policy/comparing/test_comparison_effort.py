@@ -7,7 +7,7 @@ import pytest
 
 from cluster.io.settings.files import profile_of_text
 from policy.comparing.diff import Direction, compare
-from policy.comparing.effort import Effort, TooHard
+from policy.comparing.implying import Effort, TooHard
 from policy.comparing.layers import layers_of
 from policy.comparing.strictness import at_least_as_strict
 from policy.profile.profile import Profile

@@ -14,7 +14,7 @@ from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.strict_yaml import SettingsError
 from policy.budget.clock import ClockReading
 from policy.comparing.diff import Direction, compare
-from policy.comparing.effort import Effort
+from policy.comparing.implying import Effort
 from policy.comparing.layers import layers_of
 from policy.comparing.proofs import at_least_as_strict_on_proofs
 from policy.comparing.strictness import at_least_as_strict

@@ -1,4 +1,4 @@
-"""Words what a request tells the approvers about a payment's purpose and origin. They can verify neither."""
+"""Words what a request tells the approvers about a payment's purpose, origin and payees."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ from assent._client.payments.repeats.repeats import Repeat, check_hides_no_id, f
 from assent._client.payments.results.results import Outcome, payment_info
 from assent._client.payments.wording import IN_DOUBT, describe
 from cluster.errors import ChainError, ClusterError, Refused, UsageError
-from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swap_history import SwapState
 from cluster.protocol.records.client.payments import Origin, PaymentKind
 from taproot import Invoice
 

@@ -12,9 +12,9 @@ from functools import cached_property
 from assent._client.addresses.payee_names import ask_own_node, check_claims, claims_of
 from assent._client.payment_state.channel_accounts import in_channels_advice
 from assent._client.payment_state.events.reporting import Reporter
+from assent._client.payment_state.ledger import TURN_S
 from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.rules.model import Payment, Status, life_ms
-from assent._client.payment_state.turns import TURN_S
 from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.drafting.coins import unfrozen_sats

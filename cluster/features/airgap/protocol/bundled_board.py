@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import chain, zip_longest
 
-from cluster.protocol.board.backlog import Backlog
 from cluster.protocol.board.board import Board
+from cluster.protocol.board.link import Backlog
 from cluster.protocol.board.statements import Kept, statement_id
 from cluster.protocol.board.table import Sort
 from cluster.protocol.messages.changes.board import MAX_ROUND, SignedStatement, StatementKind

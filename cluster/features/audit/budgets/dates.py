@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from cluster.features.audit.record_logs import RecordLog
 from cluster.features.audit.run import Run
 from cluster.protocol.messages.codec import BadMessage, header_of
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.members import LinkSigned
 from cluster.protocol.records.offline import OfflineRunRecord

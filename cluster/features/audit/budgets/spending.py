@@ -23,7 +23,7 @@ from cluster.features.audit.recoveries import lineage_of
 from cluster.features.audit.replies import Replies
 from cluster.features.audit.report import UNVERIFIED_WALLET, Finding, Result
 from cluster.features.audit.run import Run
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import AnswerRecord, PolicyRecord, SignedRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.offline import OfflineRunRecord

@@ -12,7 +12,7 @@ from cluster.features.audit.run import Run
 from cluster.features.channels.protocol.subjects import payment_of
 from cluster.protocol.messages.codec import BadMessage, header_of
 from cluster.protocol.messages.kinds import Decision
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channel.channels import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.journal import JudgedRecord, PolicyRecord, RequestRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.subject import Subject

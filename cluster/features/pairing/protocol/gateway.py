@@ -28,6 +28,7 @@ from cluster.errors import ClusterError, StateError, UsageError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.protocol.keys.sealed import seal_with_key, unseal_with_key
 from cluster.protocol.messages.codec import Identity
+from cluster.protocol.messages.types import TICKET_BYTES
 from curve import tagged_hash
 
 __all__ = [
@@ -39,7 +40,6 @@ __all__ = [
     "REPLACED",
     "DONE",
     "NOT_DONE",
-    "TICKET_BYTES",
     "GatewayLink",
     "PairingSeal",
     "answer_to",
@@ -59,7 +59,6 @@ REPLACED, NOT_KNOWN, FLOODED = 4001, 4003, 4008
 DONE, NOT_DONE = b"\x00", b"\x01"
 """The first byte of a call's reply. DONE is followed by the result, and NOT_DONE by a one-line error."""
 
-TICKET_BYTES = 16
 
 APP_PAGE = "assent:"
 """What a link for the Android app has in place of the web page's URL."""

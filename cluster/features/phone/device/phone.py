@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
-from cluster.features.pairing.protocol.gateway import TICKET_BYTES, GatewayLink, answer_to
+from cluster.features.pairing.protocol.gateway import GatewayLink, answer_to
 from cluster.features.phone.device.approver.person import PhonePerson
 from cluster.features.phone.device.backup import packed
 from cluster.features.phone.device.device import (
@@ -37,6 +37,7 @@ from cluster.features.phone.device.wallet.paying import Paying
 from cluster.protocol.keys.seed import Seed
 from cluster.protocol.members.roster_store import RosterStore, later_roster
 from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.types import TICKET_BYTES
 from cluster.protocol.records.log import Record
 from cluster.protocol.roster.roster import Roster
 

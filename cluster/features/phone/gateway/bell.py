@@ -17,10 +17,10 @@ from threading import Lock
 
 from cluster.coordinator.awaited import is_news
 from cluster.errors import StateError
-from cluster.features.pairing.protocol.gateway import TICKET_BYTES
 from cluster.features.phone.gateway.push_notifier import GRACE_S
 from cluster.features.phone.gateway.server import Answer
 from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.messages.types import TICKET_BYTES
 
 __all__ = ["BELL_PATH", "Bell"]
 

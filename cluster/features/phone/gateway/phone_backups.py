@@ -15,9 +15,9 @@ from pathlib import Path
 from threading import Lock
 
 from cluster.errors import Refused, StateError
-from cluster.features.pairing.protocol.gateway import TICKET_BYTES
 from cluster.io.presence import exists, paths_in
 from cluster.io.storage.files import MAX_FILE_BYTES, move, read_private, write_private
+from cluster.protocol.messages.types import TICKET_BYTES
 from cluster.protocol.roster.roster import Roster
 
 __all__ = ["PhoneBackups"]

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.types import Bytes32, Code, Count, Millis
+from cluster.protocol.messages.types import Bytes32, Bytes33, Code, Count, Millis, SignedMessage
 
 MAX_TEXT_BYTES = 256 * 1024
 """The size limit of a profile, or of its base profile, in a record or message."""
@@ -24,6 +24,8 @@ CHANGE_LIFE_MS = 36_500 * 86_400_000
 """The longest life of those statements. It depends on the cooldown, which a policy may make as long as it likes."""
 
 ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
+
+MAX_SEALED_BYTES = 2 * MAX_TEXT_BYTES + 1024
 
 
 class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -65,3 +67,28 @@ class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     change_id: Bytes32
     code: Code
     by: Bytes32
+
+
+# Messages with which an approver reads a node's active policy.
+
+
+class PolicyQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An approver's request for the policy that `node` applies to a wallet. `key` is a new public key."""
+
+    node: Bytes32
+    key: Bytes33
+
+
+class PolicyAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node's answer to `person`, encrypted under the ECDH secret of `key` and the query's key."""
+
+    person: Bytes32
+    key: Bytes33
+    sealed: Annotated[bytes, Meta(max_length=MAX_SEALED_BYTES)]
+
+
+class PolicyQueryRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A query for `node` or its answer, relayed unchanged. With neither, the coordinator cannot ask that node."""
+
+    node: Bytes32
+    letter: SignedMessage | None

@@ -6,8 +6,15 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.protocol.messages.changes.changed_parts import ChangedParts
-from cluster.protocol.messages.changes.payees import Addresses, Consents, Date, Demands, Name, Words
+from cluster.protocol.messages.changes.payees import (
+    Addresses,
+    ChangedParts,
+    Consents,
+    Date,
+    Demands,
+    Name,
+    Words,
+)
 from cluster.protocol.messages.types import Bytes32, Code
 
 

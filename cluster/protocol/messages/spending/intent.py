@@ -1,4 +1,4 @@
-"""The payment intent: a client device's signed description of the payment that it is about to request."""
+"""What a client device signs about a payment: its intent for the nodes, and its instruction to its wallet service."""
 
 from __future__ import annotations
 
@@ -40,3 +40,15 @@ class Intent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     outpoint: Outpoint
     payments: Annotated[tuple[Payment, ...], Meta(max_length=MAX_PAYMENTS)]
     max_fee_sats: Sats
+
+
+# The instruction: a client's signed permission for its own wallet service to start, bump or cancel a payment.
+
+
+class Instruction(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A client's signature on the digest of one of its payment records. It is stored by the client and never sent.
+
+    The header names the cluster, the wallet and the client. Its other ids, sequence number and expiry are zero.
+    """
+
+    digest: Bytes32

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from cluster.protocol.messages.changes.changed_parts import MAX_PARTS, MAX_ROWS, ChangedPart, ChangedParts
+from cluster.protocol.messages.changes.payees import MAX_PARTS, MAX_ROWS, ChangedPart, ChangedParts
 from cluster.protocol.requests.changes.part_amounts import UNLIMITED, PartAmount, WalletShape, amounts_in
 from policy.profile.units import COUNT, SATS
 

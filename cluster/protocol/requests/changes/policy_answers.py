@@ -11,8 +11,7 @@ from msgspec import Struct
 
 from cluster.errors import StateError
 from cluster.protocol.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
-from cluster.protocol.messages.changes.policies import ProfileText
-from cluster.protocol.messages.changes.policy_queries import PolicyAnswer, PolicyQuery
+from cluster.protocol.messages.changes.policies import PolicyAnswer, PolicyQuery, ProfileText
 from cluster.protocol.messages.codec import BadMessage, decode, encode
 from cluster.protocol.messages.types import Count, Millis
 from curve import Point, SecretScalar, tagged_hash

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.messages.changes.policy_queries import PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.requests.changes.policy_answers import ActivePolicy, seal_policy

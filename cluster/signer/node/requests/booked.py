@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.signer.node.requests.ticket import TicketTrace
 
 

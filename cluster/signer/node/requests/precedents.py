@@ -12,7 +12,7 @@ from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import header_of, stored_message
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.spending.signing import PayeeRefused, PayeeRemoved, Report
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import RequestRecord, SignedRecord
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.past import RecordLog, payment_mark, request_mark

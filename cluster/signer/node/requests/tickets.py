@@ -29,7 +29,7 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.spending.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.protocol.messages.spending.held import HeldParts, HeldReply, HeldRequest
 from cluster.protocol.messages.spending.payee_facts import ClaimedName
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.held import SessionRecord
 from cluster.protocol.records.journal import (
     AnswerRecord,

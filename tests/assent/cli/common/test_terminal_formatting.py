@@ -7,8 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from assent.cli.common.output import Output, foreign
-from assent.cli.common.terminal import btc_and_sat, coloured, with_btc
+from assent.cli.common.output import Output, btc_and_sat, coloured, foreign, with_btc
 from assent.events import Level
 from cluster.protocol.inputs.amounts import amount_sats
 

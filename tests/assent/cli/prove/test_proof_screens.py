@@ -15,7 +15,7 @@ from worlds.spends import payment
 import assent
 from assent.cli.commands import run
 from assent.cli.common.call import PassphraseSource
-from assent.cli.common.terminal import with_btc
+from assent.cli.common.output import with_btc
 from assent.node import Node
 from cluster.admin.control.refusals import ListRefusals
 from cluster.admin.control.requests import ListSigned

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from assent._device.airgap.confirmation import AddressCheck, AmountCheck, NumberCheck, checks_for
-from assent.cli.common.terminal import btc_and_sat
+from assent.cli.common.output import btc_and_sat
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.payees.shown import KnownPayee, Payment

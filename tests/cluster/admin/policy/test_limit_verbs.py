@@ -13,7 +13,7 @@ from cluster.errors import ClusterError
 from cluster.io.settings.amount_edits import with_parts
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.limit_fields import limits_of, with_limits
-from cluster.protocol.messages.changes.changed_parts import ChangedParts
+from cluster.protocol.messages.changes.payees import ChangedParts
 
 SOLO = READY["solo"]
 POCKET, DAILY = "tiers[0].when.sent_up_to", "tiers[0].when.velocity.sum"

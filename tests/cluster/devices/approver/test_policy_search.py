@@ -9,8 +9,7 @@ from worlds.treasurers import Connection
 
 from assent._client.approver.policies import read_policies
 from cluster.errors import ClusterError
-from cluster.protocol.messages.changes.policies import MAX_TEXT_BYTES
-from cluster.protocol.messages.changes.policy_queries import PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import MAX_TEXT_BYTES, PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import MessageSigner, stored_message
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.requests.changes.policy_answers import (

@@ -24,7 +24,6 @@ from cluster.io.storage.store import Store
 from cluster.protocol.messages.codec import encode as encode_message
 from cluster.protocol.records.channel.channel_events import EventRecords
 from cluster.protocol.records.channel.channel_payloads import PreimageOpened, record_of
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.protocol.records.channel.channels import (
     ChannelEntryRecord,
     ChannelHostRecord,
@@ -32,6 +31,8 @@ from cluster.protocol.records.channel.channels import (
     ChannelStateRecord,
     ChannelsUnproven,
     ChannelTxRecord,
+    PaymentBooked,
+    PaymentsEnded,
 )
 from cluster.protocol.records.journal import JudgedRecord, PolicyRecord, RosterRecord, WalletRecord
 from cluster.protocol.records.members import SharesKept

@@ -16,7 +16,7 @@ from cluster.io.settings.amount_edits import PartsDiffer, parts_between, with_pa
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.settings.named_amounts import named_amounts, read_pairs, typed_parts
 from cluster.io.settings.policy_parts import parts_of
-from cluster.protocol.messages.changes.changed_parts import ChangedPart, PartRow
+from cluster.protocol.messages.changes.payees import ChangedPart, PartRow
 from cluster.protocol.requests.changes.amount_changes import (
     WalletShape,
     amount_changes,

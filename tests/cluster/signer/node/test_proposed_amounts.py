@@ -14,8 +14,7 @@ from cluster.errors import UsageError
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.machine.step import Now
 from cluster.protocol.messages.changes.board import StatementKind
-from cluster.protocol.messages.changes.changed_parts import PartRow
-from cluster.protocol.messages.changes.payees import PayeeReport, ProposedAmounts
+from cluster.protocol.messages.changes.payees import PartRow, PayeeReport, ProposedAmounts
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changes.payee_proposals import Action
 from cluster.signer.judge.profiles import Texts

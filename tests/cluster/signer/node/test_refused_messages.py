@@ -32,7 +32,7 @@ from cluster.protocol.messages.changes.freezes import (
     FreezeRelay,
     FreezeRequest,
 )
-from cluster.protocol.messages.changes.policy_queries import PolicyQuery, PolicyQueryRelay
+from cluster.protocol.messages.changes.policies import PolicyQuery, PolicyQueryRelay
 from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, stored_message
 from cluster.protocol.messages.hello import RELEASE_ID
 from cluster.protocol.messages.kinds import (

@@ -11,7 +11,7 @@ from cluster.features.channels.signer.loans import Loans
 from cluster.features.channels.signer.membership import Membership
 from cluster.features.channels.signer.paying.loop_orders import LoopOrders
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.records.channel.channel_payments import PaymentBooked, PaymentsEnded
+from cluster.protocol.records.channel.channels import PaymentBooked, PaymentsEnded
 from cluster.signer.judge.paid import PaidByChannel
 from cluster.signer.node.signing.signing import SigningHandler
 from lightning.log.certificates import ends_in

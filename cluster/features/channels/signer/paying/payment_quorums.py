@@ -11,7 +11,7 @@ from cluster.features.channels.signer.membership import Membership
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message
 from cluster.protocol.messages.kinds import Decision, SignedMessage, Verdict
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.requests.approvals import read_verdict
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.requests.ticket import Ticket

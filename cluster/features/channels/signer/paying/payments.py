@@ -27,7 +27,7 @@ from cluster.features.channels.signer.paying.payment_quorums import PaymentQuoru
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, Request, SignedMessage
-from cluster.protocol.records.channel.channel_payments import PaymentBooked
+from cluster.protocol.records.channel.channels import PaymentBooked
 from cluster.protocol.records.journal import AnswerRecord
 from cluster.protocol.requests.bad_request import SUSPENDED, BadRequest
 from cluster.protocol.requests.payment_orders import is_order

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from cluster.protocol.board.fitted_amounts import lowered, parts_to_change, with_changed
 from cluster.protocol.board.payee_dossier import Dossier
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
+from cluster.protocol.messages.changes.payees import ChangedPart
 from cluster.protocol.requests.changes.amount_changes import is_lowering
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings

@@ -6,8 +6,7 @@ from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from dataclasses import dataclass
 
 from cluster.protocol.inputs.proposed_payees import list_item, scripts_of
-from cluster.protocol.messages.changes.changed_parts import ChangedPart
-from cluster.protocol.messages.changes.payees import ProposedPayee
+from cluster.protocol.messages.changes.payees import ChangedPart, ProposedPayee
 from cluster.protocol.payees.known_wallets import KnownWallets
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.requests.changes.carried_changes import WithEdits

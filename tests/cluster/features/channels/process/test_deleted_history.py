@@ -20,8 +20,7 @@ from cluster.features.channels.protocol.clients.payments import (
 from cluster.features.channels.protocol.members import orders, signing_orders
 from cluster.features.channels.signer import history
 from cluster.features.channels.signer.membership import Membership
-from cluster.protocol.records.channel.channel_payments import BookingRecord
-from cluster.protocol.records.channel.channels import ChannelEntryRecord, ChannelOpenedRecord
+from cluster.protocol.records.channel.channels import BookingRecord, ChannelEntryRecord, ChannelOpenedRecord
 from cluster.protocol.records.table import read
 from lightning.log import deltas
 from lightning.log.steps import Rename

@@ -14,8 +14,16 @@ from cluster.protocol.board.payee_drafts import Draft, propose
 from cluster.protocol.board.table import RULES
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.changes.board import StatementKind
-from cluster.protocol.messages.changes.changed_parts import MAX_PARTS, MAX_ROWS, ChangedPart, PartRow
-from cluster.protocol.messages.changes.payees import MAX_ADDRESSES, Demand, PayeeReport, PayeeState
+from cluster.protocol.messages.changes.payees import (
+    MAX_ADDRESSES,
+    MAX_PARTS,
+    MAX_ROWS,
+    ChangedPart,
+    Demand,
+    PartRow,
+    PayeeReport,
+    PayeeState,
+)
 from cluster.protocol.messages.codec import MessageSigner
 from cluster.protocol.records.log import Head
 from cluster.protocol.requests.changes.payee_proposals import Action
