@@ -80,7 +80,7 @@ def test_an_export_has_the_receipts_that_an_idle_service_has_not_asked_for(purse
     monkeypatch.setattr(showing, "has_service", lambda wallet: True)
     if not lists_first:
         monkeypatch.setattr(showing, "control_call", control_call)
-        monkeypatch.setattr("assent._client.channels.stored_capacity.process_at", lambda socket: True)
+        monkeypatch.setattr("assent.cli.common.channel_wallets.process_at", lambda socket: True)
     sold = sell_on_web(purse.cluster)
     assert received(purse, asks_host=lists_first) == sold
 

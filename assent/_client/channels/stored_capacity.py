@@ -1,20 +1,13 @@
-"""What a channel wallet can send and receive: from the running wallet service, or as last stored. No keys needed."""
+"""What a channel wallet could last send and receive, in its database. This needs neither keys nor the network."""
 
 from __future__ import annotations
-
-from contextlib import suppress
 
 from msgspec import Struct, msgpack
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.errors import ClusterError
-from cluster.process.control_socket import process_at
 from cluster.protocol.requests.service.channel_results import ChannelWarning
 
-__all__ = ["Capacity", "Totals", "current_capacity", "read_capacity", "read_totals", "store_capacity"]
-
-_SERVICE_S = 6.0
-"""How long the wallet service may take before the stored figures are used."""
+__all__ = ["Capacity", "Totals", "read_capacity", "read_totals", "store_capacity"]
 
 
 class Capacity(Struct, frozen=True):
@@ -59,16 +52,3 @@ def read_capacity(ledger: Ledger, name: str) -> Capacity | None:
         return None
     (sendable_msat, receivable_msat, at_ms), totals = rows[0], read_totals(ledger)
     return Capacity(name, sendable_msat, receivable_msat, at_ms, totals.warnings if totals else ())
-
-
-def current_capacity(ledger: Ledger, name: str) -> Capacity | None:
-    """Return the figures that the running wallet service gets from the host, or else the stored ones, if any."""
-    if ledger.party is not None and process_at(ledger.party.datadir.control_socket):
-        from assent._client.channels.status.showing import list_through_service
-
-        with suppress(ClusterError):  # the stored figures show their age
-            if (listed := list_through_service(ledger.party.datadir, name, _SERVICE_S)) is not None:
-                return Capacity(
-                    name, listed.sendable_msat, listed.receivable_msat, ledger.now_ms(), listed.warnings
-                )
-    return read_capacity(ledger, name)

@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 
 from assent._client.books.holdings import balance
 from assent._client.channels.overview import channel_wallet_ids
-from assent._client.channels.stored_capacity import Capacity, current_capacity, read_capacity
+from assent._client.channels.stored_capacity import Capacity, read_capacity
 from assent._client.datadir.records import wallet_of, wallets_of_client
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payments.all_wallets import AllWallets
@@ -35,6 +35,9 @@ __all__ = [
     "wallets_with_payments",
     "warn_of_stale_channels",
 ]
+
+_SERVICE_S = 6.0
+"""How long the wallet service may take before the stored figures are used."""
 
 _CURRENT_MS = 120_000
 
@@ -192,3 +195,16 @@ def _ledgers(party: Party | None, wallets: Mapping[str, KnownWallet]) -> Iterato
         assert party is not None  # only a client has channel wallets
         with open_wallet(ignore, party.datadir, known, party) as wallet:
             yield name, wallet.ledger
+
+
+def current_capacity(ledger: Ledger, name: str) -> Capacity | None:
+    """Return the figures that the running wallet service gets from the host, or else the stored ones, if any."""
+    if ledger.party is not None and process_at(ledger.party.datadir.control_socket):
+        from assent._client.channels.status.showing import list_through_service
+
+        with suppress(ClusterError):  # the stored figures show their age
+            if (listed := list_through_service(ledger.party.datadir, name, _SERVICE_S)) is not None:
+                return Capacity(
+                    name, listed.sendable_msat, listed.receivable_msat, ledger.now_ms(), listed.warnings
+                )
+    return read_capacity(ledger, name)

@@ -25,7 +25,8 @@ from cluster.admin.facts import called
 from cluster.errors import PeerError, StateError
 from cluster.protocol.machine.step import Now
 from cluster.signer.node.node import Node
-from cluster.signer.node.policies.payees.payee_gate import PayeeGate, PolicyPast
+from cluster.signer.node.policies.payees.payee_gate import PayeeGate
+from cluster.signer.node.policies.payees.policy_past import PolicyPast
 
 if TYPE_CHECKING:
     from cluster.signer.node.policies.payees.payees import PayeeHandler

@@ -62,10 +62,10 @@ from cluster.protocol.requests.changes.policy_changes import rule_of
 from cluster.signer.judge.profiles import Texts, texts_of
 from cluster.signer.node.policies.payees.carried_permits import outlasts
 from cluster.signer.node.policies.payees.payee_amounts import AmountEdit, AmountEdits
-from cluster.signer.node.policies.payees.payee_gate import Tightening
 from cluster.signer.node.policies.payees.payee_removals import Removals
 from cluster.signer.node.policies.payees.payee_surroundings import Surroundings
 from cluster.signer.node.policies.payees.payee_texts import paying_tiers, with_proposed
+from cluster.signer.node.policies.payees.policy_past import Tightening
 from cluster.signer.peers.ages import Age
 from policy.budget.elapsed import Moment
 from policy.profile.change_rule import ChangeRule

@@ -12,8 +12,8 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.node.policies.own_changes import Changes
-from cluster.signer.node.policies.payees.payee_gate import PolicyPast
 from cluster.signer.node.policies.payees.payee_texts import PolicyEditor, place_of
+from cluster.signer.node.policies.payees.policy_past import PolicyPast
 
 
 @dataclass(frozen=True, slots=True)
