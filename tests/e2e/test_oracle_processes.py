@@ -143,8 +143,10 @@ def test_an_oracle_runs_in_the_background_and_is_monitored(standalone: Standalon
     start = ("oracle", "run", "--background", *standalone.unlock, *QUICK)
     signing = 'assent_own_oracle_signing{name="oracle",role="oracle"} '
     try:
-        ready = standalone(*start, "--chain", btcd.where, "--listen", standalone.listen)
-        assert standalone.attests(btcd("getblockcount"))["key"] == ready["key"]
+        chain = ("--network", "regtest", "--chain", btcd.where, "--from", "400")
+        ready = standalone(*start, *chain, "--listen", standalone.listen)
+        status = standalone.attests(btcd("getblockcount"))
+        assert (status["key"], status["first"]) == (ready["key"], 400)
         assert state() == (0, [], [])
         assert f"{signing}1" in standalone("metrics", "--once")["metrics"]
         assert standalone(*start)["error"]["code"] == "datadir-in-use"

@@ -2,7 +2,9 @@
 
 import pytest
 from e2e.tour import REPOSITORY
-from worlds.channel_cluster import MEMBERS, AnchoredCluster
+from worlds.btcd import MINER
+from worlds.channel_cluster import COIN_SATS, MEMBERS, AnchoredCluster, channel_cluster, set_up_wallet
+from worlds.nodes import OPEN
 from worlds.ports import free_port
 from worlds.waiting import eventually
 
@@ -55,3 +57,13 @@ def test_a_script_sets_up_members_despite_mistakes_and_an_interruption(cluster, 
         cluster.finish(client).need()
     finally:
         client.kill()
+
+
+def test_a_channel_wallet_is_emptied_and_another_is_set_up_beside_it(tmp_path, btcd):
+    with channel_cluster(tmp_path / "c", btcd, policy=OPEN, coins=1) as world:
+        cluster, everything = world.cluster, ("--all", "--wallet", "channels", "--fee", "2sat/vB")
+        paid = cluster.run(CLIENT, "pay", MINER, *everything, passphrase=True).need()
+        assert paid["sent_sats"] > COIN_SATS - 1_000
+        assert paid["txid"] in btcd("getrawmempool")
+        set_up_wallet(cluster, "second", "--name", "second")
+        assert world.run("list", "--wallet", "second").need()["channels"] == []

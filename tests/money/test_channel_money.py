@@ -4,6 +4,7 @@
 import csv
 import io
 from hashlib import sha256
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -205,6 +206,13 @@ def test_bad_input_gets_one_line_and_starts_nothing(purse, cluster):
     text = cluster.peer_invoice(5_000, dear)[0]
     assert refusal(purse("pay", text, "--max-fee", "60 sat", fails=4)) == ("refused-by-nodes", "not_paid")
     assert purse("pay", text, "--max-fee", "9 sat")["fee_msat"] == 8_000
+
+
+def test_the_books_of_a_channel_wallet_are_written_to_a_file(purse, cluster):
+    purse("pay", cluster.peer_invoice(5_000)[0], "--note", "tea")
+    purse("export", *CHANNELS, "--out", "sales.csv")
+    with Path("sales.csv").open(encoding="utf-8-sig", newline="") as file:
+        assert [row for row in csv.DictReader(file) if row["note"] == "tea"] == books(purse) != []
 
 
 def test_a_failure_is_final_and_the_invoice_can_be_paid_anew(purse, cluster):

@@ -62,6 +62,15 @@ def test_a_batch(pocket: Pocket) -> None:
     assert pocket("pay", "--batch", "batch.csv", "--fee", "1sat/vB")["sent_sats"] == 30_000
 
 
+def test_a_batch_is_previewed_and_then_paid_once_by_a_script(pocket: Pocket) -> None:
+    Path("wages.csv").write_text(f"name,address,amount\nann,{MINER},10_000sat\nbob,{MINER},20_000sat\n")
+    batch = ("pay", "--batch", "wages.csv", "--fee", "1sat/vB")
+    assert len(pocket(*batch, "--dry-run")["payees"]) == 2
+    assert (pocket.asked, len(pocket.node.pool)) == (0, 0)
+    outcomes = [pocket(*batch, "--key", "wages-2027-01", "--wait", "0s")["outcome"] for _ in range(2)]
+    assert (outcomes, len(pocket.node.pool)) == (["paid", "already_paid"], 1)
+
+
 def test_dust_is_named_before_anybody_is_asked(pocket: Pocket) -> None:
     assert "330sat or more" in str(pocket("pay", MINER, "329sat", "--fee", "1sat/vB", fails=2))
     assert pocket.asked == 0

@@ -1,5 +1,5 @@
 # tier: quick
-"""Every command in docs/guides/ exists with its options, and every profile or excerpt of one loads."""
+"""Every command in docs/start/ and docs/guides/ exists with its options, and every profile or excerpt loads."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ from policy.verdict import Outcome
 from taproot import Network
 
 GUIDES = Path(__file__).resolve().parents[2] / "docs" / "guides"
-PAGES = {path.name: path.read_text(encoding="utf-8") for path in sorted(GUIDES.glob("*.md"))}
+PAGES = {path.name: path.read_text(encoding="utf-8") for path in sorted(GUIDES.glob("*.md"))} | {
+    f"start/{path.name}": path.read_text(encoding="utf-8") for path in sorted(GUIDES.glob("../start/*.md"))
+}
 ADDRESS = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
 OTHER = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"
 HEAD = """\

@@ -225,7 +225,7 @@ def channel_cluster(
         for name in listeners:
             cluster.run(name, "channel", "listen", f"127.0.0.1:{free_port()}").need()
         cluster.start(COORDINATOR, *cluster.nodes)
-        world.setup_talk = _set_up(cluster, threshold)
+        world.setup_talk = set_up_wallet(cluster, WALLET, "--threshold", str(threshold))
         address = cluster.run(CLIENT, "receive", "--wallet", WALLET).need()["address"]
         if coins != 0:
             confirm(btcd, btcd.give(address, COIN_SATS, coins or COINS), DEPTH)
@@ -237,14 +237,14 @@ def _configure(cluster: WarmCluster, name: str, **keys: object) -> None:
         config.writelines(f"{key}: {value}\n" for key, value in keys.items() if value)
 
 
-def _set_up(cluster: WarmCluster, threshold: int) -> str:
+def set_up_wallet(cluster: WarmCluster, wallet: str, *options: str) -> str:
     """Run `assent channel setup`, while each owner approves the wallet and saves its backup. Return its stderr."""
-    process = cluster.begin(CLIENT, "channel", "setup", "--threshold", str(threshold))
+    process = cluster.begin(CLIENT, "channel", "setup", *options)
     try:
         for node, proposal in cluster._each_pending(process, WalletProposed):
             cluster.approve(node, proposal.id)
         for node, _ in cluster._each_pending(process, CopyAwaited):
-            cluster._confirm_copy(node, WALLET)
+            cluster._confirm_copy(node, wallet)
         done = cluster.finish(process)
         done.need()
         return done.talk

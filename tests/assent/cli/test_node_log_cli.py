@@ -121,6 +121,12 @@ def test_a_note_stays_text_in_the_csv(log):
     assert (second["sats"], second["fee"], second["policy_version"]) == ("40000", "500", "2")
 
 
+def test_the_csv_of_a_period_has_only_its_days(log):
+    text = log("--since", "2027-01-16", "--until", "2027-12-31", "--csv").out.removeprefix("\ufeff")
+    rows = csv.DictReader(io.StringIO(text, newline=""))
+    assert [row["unverified_note"] for row in rows if row["kind"] == "payment"] == ["tuesday"]
+
+
 def test_the_listing_says_which_days_it_took(log):
     assert log("--day", "2027-01-16").out.startswith("0 entries of 2027-01-16 (UTC) from")
     assert log("--since", "2028-01-01", "--until", "2028-02-01").out.startswith(

@@ -92,6 +92,19 @@ def test_yes_is_not_enough(world, monkeypatch, capsys, seat, command):
     assert run([*words, "--accept-unreviewed"]) == 0 and has_approved(world, seat)
 
 
+@pytest.mark.parametrize(
+    ("command", "threshold", "holders"),
+    [("wallet refresh --wallet vault", 3, 3), ("member remove node2", 2, 2)],
+)
+def test_a_chosen_threshold_is_proposed_once_accepted(world, monkeypatch, command, threshold, holders):
+    words = [*command.split(), "--threshold", str(threshold), "--yes"]
+    voter = voter_at(world, "node1", monkeypatch)
+    assert run(words) == REFUSED
+    assert run([*words, "--accept-unreviewed"]) == 0
+    [change] = voter.shown().changes
+    assert [(keys.t_after, len(keys.after)) for keys in change.nodes.keys] == [(threshold, holders)]
+
+
 @pytest.mark.parametrize("seat", ["node1", "ann"])
 def test_a_program_that_skips_the_prompt_is_refused(world, monkeypatch, seat):
     change = world.propose_members("node0", world.node_edits("node0"))

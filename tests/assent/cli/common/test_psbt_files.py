@@ -169,5 +169,7 @@ def test_a_descriptor_is_verified_as_another_program_saved_it(
             Path("saved.txt").write_bytes(text.encode(encoding))
             assert run(["wallet", "verify", "saved.txt", "--datadir", "client"]) == 0
             assert capsys.readouterr().out.startswith("saved.txt: wallet ")
+    assert run(["wallet", "verify", "saved.txt", "--wallet", "vault", "--datadir", "client"]) == 0
+    assert capsys.readouterr().out.startswith("saved.txt: wallet vault")
     Path("saved.txt").write_text(sparrow.replace(receive, change))
     assert run(["wallet", "verify", "saved.txt", "--datadir", "client"]) == 4

@@ -167,6 +167,20 @@ def test_the_command_that_systemd_reads_starts_and_stops(
     )
 
 
+def test_another_manager_can_pipe_in_the_passphrase_and_read_a_json_log(cluster) -> None:
+    datadir, pipe = cluster.kinds["node"], subprocess.PIPE
+    options = ("--passphrase-fd", "0", "--log-format", "json", "--datadir", datadir.root)
+    with subprocess.Popen([cluster.folder / "assent", "run", *options], stdin=pipe, stderr=pipe) as process:
+        try:
+            with process.stdin:
+                process.stdin.write(PASSPHRASE + b"\n")
+            assert any("ready" in str(json.loads(line)) for line in process.stderr)
+            assert process_at(datadir.control_socket)
+        finally:
+            process.terminate()
+        assert process.wait(PATIENCE_S) == 0
+
+
 @needs_systemd
 def test_the_metrics_unit_has_no_passphrase_and_listens_on_loopback(install: Install, tmp_path: Path) -> None:
     port = free_port()

@@ -240,6 +240,7 @@ def test_a_check_compares_the_challenge_or_the_text(auditor, check):
     of_address = AddressProof(1, address, auditor.text, auditor.signatures[address]).encode()
     for proof, text in ((auditor.proof(), challenge), (of_address, auditor.text)):
         assert check(proof, "--message", text)[0] == 0
+        assert check(proof, "--message", text, "--network", "regtest")[0] == 0
         for other in ("", "5f1c", text + " "):
             code, error = check(proof, "--message", other)
             assert (code, error["code"]) == (4, "proof-other-text")
