@@ -10,8 +10,8 @@ from assent._client.channels.payments.choosing import Via
 from assent._client.lightning.payment import PaidInvoice
 from assent._client.payments.results.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.signing.signing import SigningResult
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.requests.cosign_psbt import with_parts
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = ["InvoiceReceipt", "SignedPsbt", "channel_receipt_of", "receipt_of", "signed_psbt_of"]
 

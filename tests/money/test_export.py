@@ -16,7 +16,6 @@ from worlds.paper_money import Pocket, a_home
 
 from assent._client.books.export import csv_lines
 from assent._client.payment_state.events.event_log import EventLog
-from assent._client.signing.verdicts import NodeVerdict
 from assent._client.syncing.state import SyncedWallet, open_wallet
 from assent.cli.commands import run
 from assent.cli.common.known_wallet import known_wallet
@@ -25,6 +24,7 @@ from chain.source import ChainTx
 from cluster.errors import Waiting
 from cluster.io.storage.datadir import DataDir
 from cluster.process.settings.config import Config
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from taproot import OutPoint
 
 CLIENT = DataDir(Path("client"), "regtest")

@@ -15,11 +15,12 @@ from worlds.paper_money import Pocket, a_home
 from worlds.world import World
 
 from assent._client.session import ClientSession
-from assent._client.signing.verdicts import NodeVerdict, Verdicts
+from assent._client.signing.verdicts import Verdicts
 from chain.source import ChainTx
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError
 from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.service.wallet_payloads import DraftTransfer, Payee
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 

@@ -13,8 +13,8 @@ from assent._client.addresses.addresses import address_for_key
 from assent._client.payment_state.events.event_log import EventApproval, EventDeposit, EventLog, WalletEvent
 from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.upkeep import refresh
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import ClusterError
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from taproot import RECEIVE, WalletPath
 
 

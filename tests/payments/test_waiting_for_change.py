@@ -17,12 +17,12 @@ from assent._client.payments.driving.rounds import Rounds
 from assent._client.payments.driving.steps import Steps
 from assent._client.payments.planning.plan import commit
 from assent._client.payments.planning.starting import PaymentPlanner
-from assent._client.signing.verdicts import NodeVerdict
 from assent.cli.common.hints import with_hint
 from cluster.devices.client_views import NodeView
 from cluster.errors import ClusterError
 from cluster.protocol.messages.kinds import NO_ID, Decision, Verdict
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 PAUSE_S = 2
 LONGEST_S = 3_600

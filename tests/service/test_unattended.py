@@ -35,7 +35,6 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.planning.plan import Plan, commit
 from assent._client.payments.planning.starting import PaymentPlanner
 from assent._client.settings.service_config import ServiceConfig, service_file
-from assent._client.signing.verdicts import NodeVerdict
 from assent._client.syncing.state import SyncedWallet
 from assent._device.monitoring import health
 from assent._device.processes.program import started
@@ -49,6 +48,7 @@ from cluster.io.walletdb.sqlite_file import SqliteFile
 from cluster.process.party import opened, unseal_seed
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from taproot import Network, address_to_script
 
 

@@ -6,12 +6,12 @@ from worlds.spends import payment
 from worlds.world import World
 
 from assent._client.payment_state.database.unrecorded import verdicts_column, verdicts_in
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, BadMessage, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage
 from cluster.protocol.messages.spending.signing import PayeeRefused, Report, SignerWait
 from cluster.protocol.records.log import NO_WALLET, Record
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 REASONS = ("policy-ask-people", "policy-wait")
 FACTS = (

@@ -6,8 +6,9 @@ from assent._client.payment_state.database.doubts import is_called_paid
 from assent._client.payment_state.database.sources import source_name
 from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payment_state.rules.model import Payment
-from assent._client.signing.verdicts import NodeVerdict, has_judged
+from assent._client.signing.awaited_words import has_judged
 from cluster.protocol.records.client.payments import StopReason
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from policy.judging.lightning.channel_tags import INVOICE_TWICE
 
 __all__ = ["is_perhaps_paid", "was_refused"]

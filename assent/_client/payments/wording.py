@@ -8,9 +8,10 @@ from string import hexdigits
 from assent._client.payment_state.database.sources import source_name
 from assent._client.payment_state.rules.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.rules.model import REQUEST_DIGITS, SWEEPING, InvoiceStage, Payment
-from assent._client.signing.verdicts import NodeVerdict, awaited_text
+from assent._client.signing.awaited_words import awaited_text
 from cluster.errors import one_line
 from cluster.protocol.records.client.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from policy.judging.tags import OWNER_NO
 from policy.profile.wording import counted, sats
 from taproot import Network, script_to_address

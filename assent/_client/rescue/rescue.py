@@ -20,12 +20,12 @@ from assent._client.rescue.coins import Group, was_too_dear
 from assent._client.rescue.events import ApprovalsNeeded, RescueBroadcast, RescueNotBroadcast
 from assent._client.rescue.sweep import Part, RescueOrder, Sweep, sweep_of_wallet
 from assent._client.signing.remedies import gap_limit_advice
-from assent._client.signing.verdicts import NodeVerdict
 from assent._client.syncing.state import SyncedWallet
 from cluster.errors import ClusterError, Refused, UsageError
 from cluster.protocol.messages.kinds import NO_ID, Request
 from cluster.protocol.records.client.payments import PaymentKind, StopReason
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.subject import read_once
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 from cluster.admin.dates import local_date
+from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.records.client.payment_terms import DELAY, PaymentCondition, condition_of_waits
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import BudgetsUsed, StillNeeded
-from policy.judging.tags import CHAIN_FRESH
+from policy.judging.tags import CHAIN_FRESH, awaits_news
 from policy.profile.wording import duration
 
 __all__ = [
+    "awaited_condition",
+    "awaited_line",
+    "awaited_text",
     "budget_text",
-    "lacking_view",
     "carry_advice",
     "delay_text",
-    "awaited_line",
+    "has_judged",
+    "lacking_view",
     "still_condition",
     "still_text",
 ]
@@ -64,3 +69,26 @@ def still_text(still: StillNeeded) -> str:
     """Return who must still act on a request, and when its delay ends."""
     delay = delay_text(still.delay_ends_ms) if still.delay_ends_ms else ""
     return "; ".join(filter(None, (still.text, delay)))
+
+
+def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:
+    """Return who must still act according to stored verdicts, or "" if they do not say."""
+    kinds = _kinds_by_text(verdicts)
+    return "; ".join(sorted(kinds, key=lambda text: kinds[text] == DELAY))
+
+
+def awaited_condition(verdicts: Iterable[NodeVerdict]) -> PaymentCondition | None:
+    """Return whether stored verdicts say that a request lacks a quorum, or only time."""
+    return condition_of_waits(_kinds_by_text(verdicts).values())
+
+
+def _kinds_by_text(verdicts: Iterable[NodeVerdict]) -> dict[str, str]:
+    kinds: dict[str, str] = {}
+    for verdict in verdicts:
+        kinds.update(zip(verdict.waits_for, verdict.wait_kinds, strict=False))
+    return kinds
+
+
+def has_judged(codes: Collection[str]) -> bool:
+    """Return False if a verdict with these codes only says that the node cannot judge the request yet."""
+    return UNPROVEN not in codes and not awaits_news(codes)

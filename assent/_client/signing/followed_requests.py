@@ -15,12 +15,13 @@ from assent._client.signing.signing import (
     send_stored,
     store_requests,
 )
-from assent._client.signing.verdicts import NodeVerdict, Verdicts, last_answers
+from assent._client.signing.verdicts import Verdicts, last_answers
 from assent.events import Progress
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import ClusterError
 from cluster.process.device_connection import ClientConnection
 from cluster.process.party import Party
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = ["FollowedRequests", "RequestNews"]
 

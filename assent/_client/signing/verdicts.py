@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from assent._client.signing.awaited_words import lacking_view, still_condition, still_text
+from assent._client.signing.awaited_words import has_judged, lacking_view, still_condition, still_text
 from assent._client.signing.events import (
     ActsAwaited,
     ApprovalAwaited,
@@ -40,7 +40,6 @@ from cluster.process.clock import system_clock
 from cluster.protocol.board.votes import Votes
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.records.client.payment_terms import DELAY, PaymentCondition, condition_of_waits
 from cluster.protocol.requests.fewest_acts import Stance, fewest_acts, uncounted
 from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.still_needed import StillNeeded
@@ -52,11 +51,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "LAPSED",
-    "NodeVerdict",
     "Verdicts",
-    "awaited_condition",
-    "awaited_text",
-    "has_judged",
     "last_answers",
     "node_verdict",
     "report_news",
@@ -385,29 +380,6 @@ def node_verdict(name: str, node: NodeView, waits: Sequence[tuple[str, str]] = (
         wait_left_s=wait and wait.left_s and max(wait.left_s, report.least_wait_s),
         delay_ends_ms=report.delay_ends_s * 1000 or None,
     )
-
-
-def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:
-    """Return who must still act according to stored verdicts, or "" if they do not say."""
-    kinds = _kinds_by_text(verdicts)
-    return "; ".join(sorted(kinds, key=lambda text: kinds[text] == DELAY))
-
-
-def awaited_condition(verdicts: Iterable[NodeVerdict]) -> PaymentCondition | None:
-    """Return whether stored verdicts say that a request lacks a quorum, or only time."""
-    return condition_of_waits(_kinds_by_text(verdicts).values())
-
-
-def _kinds_by_text(verdicts: Iterable[NodeVerdict]) -> dict[str, str]:
-    kinds: dict[str, str] = {}
-    for verdict in verdicts:
-        kinds.update(zip(verdict.waits_for, verdict.wait_kinds, strict=False))
-    return kinds
-
-
-def has_judged(codes: Collection[str]) -> bool:
-    """Return False if a verdict with these codes only says that the node cannot judge the request yet."""
-    return UNPROVEN not in codes and not awaits_news(codes)
 
 
 def last_answers(roster: Roster, view: SigningView) -> tuple[NodeVerdict, ...]:

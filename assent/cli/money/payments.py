@@ -16,10 +16,10 @@ from assent._client.payments.results.listing import as_confirmed, kept_payment, 
 from assent._client.payments.results.results import PaymentInfo
 from assent._client.payments.wording import msats
 from assent._client.session import ClientSession
-from assent._client.signing.awaited_words import awaited_line
+from assent._client.signing.awaited_words import awaited_line, awaited_text
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdict_words import decided, wait_left
-from assent._client.signing.verdicts import LAPSED, NodeVerdict, awaited_text
+from assent._client.signing.verdicts import LAPSED
 from assent._client.syncing.state import SyncedWallet
 from assent.cli.common.call import Call, common, passphrase_options
 from assent.cli.common.channel_wallets import wallets_with_payments, warn_of_stale_channels
@@ -40,7 +40,7 @@ from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.spending.payee_facts import PayeeStatus
 from cluster.protocol.records.client.payment_terms import PaymentCondition, Role
 from cluster.protocol.records.client.payments import Origin
-from cluster.protocol.requests.service.payment_results import AttemptInfo, OutputInfo
+from cluster.protocol.requests.service.payment_results import AttemptInfo, NodeVerdict, OutputInfo
 from cluster.protocol.requests.service.payment_stages import NOBODY_PAID, Stage, stage_of
 from policy.profile.named_wallets import WALLET
 from policy.profile.wording import rate, sats

@@ -9,13 +9,13 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from assent._client.payment_state.events.event_log import EventPayment, EventType, WalletEvent
-from assent._client.signing.awaited_words import awaited_line
-from assent._client.signing.verdicts import NodeVerdict, awaited_condition, awaited_text
+from assent._client.signing.awaited_words import awaited_condition, awaited_line, awaited_text
 from assent.service.delivery.event_body import event_body
 from assent.service.late_deposits import late_deposit_advice
 from cluster.errors import one_line
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.records.client.payments import Role
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.wallets.leaf_locks import day
 from policy.judging.tags import APPROVER_CODES, needs_owner
 

@@ -10,11 +10,11 @@ from assent._client.deliveries.store import DeliveryStore, Postponed
 from assent._client.payment_state.database.unrecorded import records_of_facts
 from assent._client.payment_state.events.event_log import EventLog
 from assent._client.payment_state.ledger import Ledger
-from assent._client.signing.verdicts import NodeVerdict
 from assent._client.takeover.completing import complete_log
 from assent._client.tokens.tokens import revoke_token
 from cluster.errors import StateError
 from cluster.process.party import Party, opened
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 ANN, BEN = (NodeVerdict(name, "online", "approve", (), approver=True) for name in ("ann", "ben"))
 

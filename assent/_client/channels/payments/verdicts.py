@@ -10,7 +10,7 @@ from assent._client.payment_state.database.channel_index import Requested
 from assent._client.payment_state.events.reporting import Reporter
 from assent._client.payment_state.rules.by_channel import UNDECIDED
 from assent._client.signing.phones import known_phones
-from assent._client.signing.verdicts import NodeVerdict, Verdicts
+from assent._client.signing.verdicts import Verdicts
 from assent._client.syncing.state import SyncedWallet
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
@@ -18,6 +18,7 @@ from cluster.process.device_connection import now
 from cluster.protocol.messages.codec import open_inner
 from cluster.protocol.messages.kinds import Kind
 from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.subject import parse_request
 
 __all__ = ["VerdictWatch"]

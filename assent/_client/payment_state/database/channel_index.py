@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 from assent._client.payment_state.database.doubts import NOT_DOUBTED
 from assent._client.payment_state.database.unrecorded import note_answers, verdicts_column, verdicts_in
 from assent._client.payment_state.rules.by_channel import ByChannel
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.client.payments import (
@@ -19,6 +18,7 @@ from cluster.protocol.records.client.payments import (
     InvoicePaidRecord,
     InvoiceRecord,
 )
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = ["ChannelIndex", "InvoiceIndex", "Requested", "StoredInvoice"]
 

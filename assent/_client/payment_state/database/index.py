@@ -21,7 +21,6 @@ from assent._client.payment_state.rules.model import (
     Queued,
     fingerprint,
 )
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.kinds import SignedMessage
@@ -33,6 +32,7 @@ from cluster.protocol.records.client.payments import (
     SettledRecord,
     StopRecord,
 )
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = ["PaymentIndex"]
 

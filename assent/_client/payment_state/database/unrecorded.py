@@ -14,7 +14,6 @@ from sqlite3 import Connection
 from msgspec import ValidationError, msgpack
 from msgspec.structs import astuple
 
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.client.payments import (
     Answers,
@@ -25,6 +24,7 @@ from cluster.protocol.records.client.payments import (
     SwapTakenRecord,
 )
 from cluster.protocol.records.log import Body
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = [
     "Fact",

@@ -14,9 +14,10 @@ from assent._client.payment_state.events.event_log import Change, EventApproval,
 from assent._client.payment_state.refusals import is_perhaps_paid
 from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.rules.model import InvoiceStage, Payment, Status
-from assent._client.signing.verdicts import NodeVerdict, has_judged
+from assent._client.signing.awaited_words import has_judged
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.client.payments import StopReason
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = ["PaymentUpdate", "payment_updates", "store_updates"]
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.records.client.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     ChannelResultRecord,
 )
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 
 __all__ = ["SENDING", "UNDECIDED", "ByChannel"]
 

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from assent._client.payment_state.rules.by_channel import ByChannel
-from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.spending.offline import ROUND_TRIP_MS
 from cluster.protocol.records.client.payment_terms import InvoiceStage, Status
@@ -24,6 +23,7 @@ from cluster.protocol.records.client.payments import (
     SettledRecord,
     StopRecord,
 )
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from curve import tagged_hash
 from taproot import OutPoint
 from taproot.build import DUST_SATS

@@ -18,15 +18,16 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.rules.machine import PaymentState
 from assent._client.payment_state.rules.model import LONG_LIFE_MS, Attempt, Payment
 from assent._client.payments.drafting.drafting import as_usage_error
+from assent._client.signing.awaited_words import has_judged
 from assent._client.signing.closing import record_closed
 from assent._client.signing.errors import SENDER_REFUSED
 from assent._client.signing.followed_requests import RequestNews
 from assent._client.signing.signing import RequestToSend
-from assent._client.signing.verdicts import NodeVerdict, has_judged
 from assent._client.syncing.state import SyncedWallet
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.errors import ClusterError
 from cluster.protocol.records.client.payments import PaymentKind
+from cluster.protocol.requests.service.payment_results import NodeVerdict
 from cluster.protocol.requests.subject import Subject
 from policy.judging.tags import HOURS
 

@@ -28,7 +28,7 @@ from assent._client.payments.wording import (
     node_text,
     shown_txid,
 )
-from assent._client.signing.verdicts import awaited_condition, awaited_text
+from assent._client.signing.awaited_words import awaited_condition, awaited_text
 from assent._client.syncing.state import SyncedWallet
 from cluster.protocol.records.client.payment_terms import OnChain, Outcome, PaymentCondition
 from cluster.protocol.records.client.payments import PaymentKind, StopReason, StopRecord

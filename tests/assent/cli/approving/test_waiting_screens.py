@@ -3,8 +3,9 @@
 import pytest
 from worlds.office import Office
 
+from assent._client.signing.awaited_words import awaited_condition, awaited_text
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.verdicts import Verdicts, awaited_condition, awaited_text
+from assent._client.signing.verdicts import Verdicts
 from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.signing.request_details import approvals_at_approver, approvals_at_node
 from cluster.signer.node.owner_commands import Answer

@@ -3,9 +3,10 @@
 import pytest
 from worlds.oracles import DEEP, TENTH, OracleWorld
 
+from assent._client.signing.awaited_words import has_judged
 from assent._client.signing.events import ApprovalAwaited, NodeDelays, RemedyKnown, approval_advice
 from assent._client.signing.verdict_words import decided
-from assent._client.signing.verdicts import Verdicts, has_judged
+from assent._client.signing.verdicts import Verdicts
 from assent.cli.request_rows import status_rows
 from cluster.admin.policy.policy_tools import _verdict
 from cluster.admin.signing.draft_facts import needs_of

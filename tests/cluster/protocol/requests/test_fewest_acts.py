@@ -7,10 +7,11 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.started import StartedWorld
 
+from assent._client.signing.awaited_words import awaited_text
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.events import NodeDelays
 from assent._client.signing.verdict_words import decided
-from assent._client.signing.verdicts import Verdicts, awaited_text
+from assent._client.signing.verdicts import Verdicts
 from assent.cli.request_rows import approval_rows, status_rows
 from assent.events import Level
 from cluster.admin.dates import local_date

@@ -10,7 +10,7 @@ from worlds.first_device import PAYMENT
 from assent._client.payment_state.database.unrecorded import verdicts_in
 from assent._client.payments.results import confirming
 from assent._client.payments.results.unkept import Unkept
-from assent._client.signing.verdicts import awaited_condition, awaited_text
+from assent._client.signing.awaited_words import awaited_condition, awaited_text
 from assent.cli.money.payments import _attempt, _status
 from assent.phone.reports import shown_info
 from cluster.features.phone.device.wallet.payment_facts import payment_facts

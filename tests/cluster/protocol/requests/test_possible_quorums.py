@@ -11,7 +11,8 @@ from worlds.policed import PolicedWorld
 from worlds.refusing import READY, Office
 from worlds.spends import STRANGER, payment
 
-from assent._client.signing.verdicts import Verdicts, awaited_text
+from assent._client.signing.awaited_words import awaited_text
+from assent._client.signing.verdicts import Verdicts
 from cluster.admin.signing.request_details import approvals_at_node
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.spending.signing import Report, RoleCount, SignerWait

@@ -6,7 +6,8 @@ from worlds.codes import has_code
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-from assent._client.signing.verdicts import Verdicts, awaited_text
+from assent._client.signing.awaited_words import awaited_text
+from assent._client.signing.verdicts import Verdicts
 from assent._device.airgap.choosing import unanswered_bundles
 from cluster.admin.signing.request_details import approvals_at_node
 from cluster.errors import UsageError, Waiting
