@@ -91,7 +91,7 @@ def test_the_architecture_names_all_code_that_decrypts_a_seed_or_has_a_share_use
 
 def test_the_diagrams_fit_a_terminal():
     drawings = re.findall(r"```text\n(.*?)```", PAGES["architecture"], re.DOTALL)
-    assert max(len(line) for drawing in drawings for line in drawing.splitlines()) <= 100
+    assert max(len(line) for drawing in drawings for line in drawing.splitlines()) <= 80
 
 
 def test_the_reading_lists_hold_the_code_that_signs_and_grow_by_the_code_that_decides():
