@@ -63,12 +63,13 @@ def owners(tmp_path: Path) -> Iterator[Owners]:
         made.close()
 
 
-def set_up(owners: Owners, core: MainnetCore) -> str:
-    options = ("--network", "mainnet", "--devices", "2", "--threshold", "2", *QUICK)
+def set_up(owners: Owners, core: MainnetCore, *more: str) -> str:
+    options = ("--network", "mainnet", "--devices", "2", "--threshold", "2", *QUICK, *more)
     home = owners.begin("home", "start", "--listen", f"127.0.0.1:{owners.port}", *options)
     home.answer(ASKED, ACKNOWLEDGEMENT)
     home.answer("called.*: ", "home")
-    home.answer("Rescue address.*: ", RESCUE)
+    if "--rescue-to" not in more:
+        home.answer("Rescue address.*: ", RESCUE)
     owners.people["home"].sets_up(home)
     owners.invitation = home.see(r"assent join (\S+)")[1]
     owners.use("home", core)
@@ -135,6 +136,12 @@ def shares_the_addresses_once_enabled(owners: Owners) -> None:
 def unannounced(owners: Owners, name: str) -> list[Proposed]:
     with opened(owners.datadir(name).beside("client"), "client") as party:
         return without_lane(party)
+
+
+def test_the_rescue_address_may_be_given_as_an_option(owners: Owners) -> None:
+    with MainnetCore() as core:
+        set_up(owners, core, "--rescue-to", RESCUE)
+        assert [RESCUE in owners(name, "policy", "show")["text"] for name in ("home", "desk")] == [True] * 2
 
 
 def test_a_mainnet_wallet_receives_pays_and_outlives_the_first_devices_client(owners: Owners) -> None:
