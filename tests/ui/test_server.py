@@ -4,13 +4,14 @@ import os
 import socket
 import stat
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import pytest
 from worlds.desks import call
-from worlds.waiting import eventually
+from worlds.waiting import PATIENCE_S, eventually
 
 from assent.ui.access import LINK_LIFE_S, SESSION_IDLE_S, Access
 from assent.ui.opening import Opener
@@ -193,15 +194,93 @@ def test_other_pages_get_no_handle_resource_or_referrer(served):
     assert "require-trusted-types-for 'script'" in policy
 
 
-def test_connections_are_limited_and_idle_ones_are_closed(monkeypatch):
-    monkeypatch.setattr("assent.ui.server._MOST_CONNECTIONS", 1)
+def test_at_the_cap_an_idle_connection_is_closed_but_none_that_is_being_served(monkeypatch):
+    monkeypatch.setattr("assent._device.http_server.MAX_CONNECTIONS", 1)
+    with DashboardServer(0, {}, dict) as server, ExitStack() as stack:
+        idle, its_client = map(stack.enter_context, socket.socketpair())
+        busy, late = map(stack.enter_context, socket.socketpair())
+        assert server.verify_request(idle, None) and server.verify_request(busy, None)
+        assert its_client.recv(1) == b""
+        with pytest.raises(ConnectionError):
+            server.set_waiting(idle, is_waiting=False)
+        server.set_waiting(busy, is_waiting=False)
+        assert not server.verify_request(late, None)
+        server.shutdown_request(busy)
+        assert server.verify_request(late, None)
+
+
+@contextmanager
+def with_one_place(monkeypatch):
+    monkeypatch.setattr("assent._device.http_server.MAX_CONNECTIONS", 1)
+    with DashboardServer(0, {}, dict) as server:
+        yield server
+
+
+def connected(server, request):
+    """Send a request, and let the server accept its connection."""
+    client = socket.create_connection(("127.0.0.1", server.port), PATIENCE_S)
+    client.sendall(request)
+    server.handle_request()
+    return client
+
+
+def is_answered(server):
+    with connected(server, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n") as client, suppress(ConnectionError):
+        return client.recv(12, socket.MSG_WAITALL) == b"HTTP/1.1 404"
+    return False
+
+
+def test_a_thread_that_does_not_start_closes_only_its_connection(monkeypatch):
+    with with_one_place(monkeypatch) as server:
+        with patch.object(threading.Thread, "start", side_effect=RuntimeError("can't start new thread")):
+            assert not is_answered(server)
+        assert is_answered(server)
+
+
+def test_the_thread_of_a_closed_connection_counts_until_it_has_ended(monkeypatch):
+    monkeypatch.setattr("assent._device.http_server._THREAD_END_S", 0)
+    may_end = threading.Event()
+    with with_one_place(monkeypatch) as server:
+        lingering = patch.object(server, "finish_request", lambda *_: may_end.wait(PATIENCE_S))
+        with lingering, connected(server, b""), patch.object(threading.Thread, "start") as start:
+            connected(server, b"").close()
+        may_end.set()
+        assert not start.called
+        eventually(lambda: is_answered(server))
+
+
+def test_a_caller_without_a_session_keeps_no_place_by_holding_back_its_body(monkeypatch):
+    head = (
+        b"POST /session HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\n"
+        b"Content-Type: application/json\r\nContent-Length: 200\r\n\r\n"
+    )
+    with with_one_place(monkeypatch) as server:
+        is_reading, read_body = threading.Event(), server.RequestHandlerClass._body
+        monkeypatch.setattr(
+            server.RequestHandlerClass, "_body", lambda *args: is_reading.set() or read_body(*args)
+        )
+        with connected(server, head):
+            assert is_reading.wait(PATIENCE_S) and is_answered(server)
+
+
+def test_a_connection_that_waits_too_long_is_closed(monkeypatch):
+    monkeypatch.setattr("assent._device.http_server._PATIENCE_S", 0)
     with DashboardServer(0, {}, dict) as server, ExitStack() as stack:
         assert server.RequestHandlerClass.timeout
-        monkeypatch.setattr(server.RequestHandlerClass, "timeout", 0.01)
-        assert server.verify_request(None, None) and not server.verify_request(None, None)
-        served, _ = map(stack.enter_context, socket.socketpair())
-        server.finish_request(served, ("127.0.0.1", 0))
-        assert server.verify_request(None, None)
+        slow, its_client = map(stack.enter_context, socket.socketpair())
+        assert server.verify_request(slow, None)
+        server.service_actions()
+        assert its_client.recv(1) == b""
+
+
+@pytest.mark.parametrize(
+    "head", [b"\r\n", b"GET /\r\n", b"GET / HTTP/2.0\r\n\r\n", b"GET / HTTP/1.1\r\nHost: localhost\r\n"]
+)
+def test_a_malformed_or_unfinished_request_gets_an_error(served, head):
+    with socket.create_connection(("127.0.0.1", served.port)) as client, client.makefile("rb") as reply:
+        client.sendall(head)
+        client.shutdown(socket.SHUT_WR)
+        assert reply.readline().split()[1] == b"400" and b"malformed-request" in reply.read()
 
 
 def test_nothing_that_a_caller_sends_reaches_the_terminal(served, capsys):

@@ -1,28 +1,24 @@
-"""Serve `/metrics` and `/healthz` over HTTP, one request for each connection.
-
-The number of connections is capped. At the cap, the connection that has been silent for longest is closed, so that
-idle ones cannot keep a scraper out.
-"""
+"""Serve `/metrics` and `/healthz` over HTTP."""
 
 from __future__ import annotations
 
-import asyncio
 import hmac
 import os
 import re
 import secrets
 import signal
 import socket
+import threading
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, ClassVar
 
 from msgspec import json
 
+from assent._device.http_server import Handler, HttpServer, Rejected, Response
 from assent._device.monitoring.checks import health
 from assent._device.monitoring.exposition import CONTENT_TYPE, metrics_text
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
@@ -33,18 +29,12 @@ from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_private, write_private
 from cluster.process.settings.gateway_config import listening
 
-__all__ = ["MAX_CONNECTIONS", "Endpoint", "own_token_file", "read_endpoint", "serve_metrics"]
-
-MAX_CONNECTIONS = 64
-_MAX_HEAD_BYTES = 8192
-_REQUEST_S = 10.0
-"""How long a client may take to send its request, and again to read the response."""
+__all__ = ["Endpoint", "own_token_file", "read_endpoint", "serve_metrics"]
 
 _REUSE_S = 1.0
 """How long a response is reused, which limits how often any number of clients can make the signer answer."""
 
 _TOKEN = re.compile(rb"[!-~]{16,1024}")
-_REQUEST_LINE = re.compile(r"([A-Z]+) (/[^ ?]*)\S* HTTP/1\.[01]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,159 +96,108 @@ def serve_metrics(
         "/metrics": _Page(lambda: _metrics_response(datadirs, needs_service=needs_service)),
         "/healthz": _Page(lambda: _health_response(datadirs, needs_service=needs_service)),
     }
-    with _listen(endpoint) as listener:
+    with _Server(endpoint, pages) as server:
+        signal.signal(signal.SIGTERM, lambda *_: server.stop())
         host = f"[{endpoint.host}]" if ":" in endpoint.host else endpoint.host
         scheme = "http" if endpoint.tls is None else "https"
-        url = f"{scheme}://{host}:{listener.getsockname()[1]}/metrics"
-        asyncio.run(_Server(endpoint, pages).run(listener, lambda: on_ready(url)))
+        on_ready(f"{scheme}://{host}:{server.port}/metrics")
+        server.serve_until_stopped()
 
 
-def _listen(endpoint: Endpoint) -> socket.socket:
-    family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
-    try:
-        return socket.create_server((endpoint.host, endpoint.port), family=family)
-    except OSError as error:
-        reason = os.strerror(error.errno or 0).lower()
-        raise StateError(
-            f"cannot listen on {endpoint.host} port {endpoint.port}: {reason}", code="metrics-cannot-listen"
-        ) from None
+def _error(status: HTTPStatus, code: str, text: str) -> Response:
+    return Response(status, json.encode({"error": {"code": code, "text": text}}) + b"\n")
 
 
-class _Response(NamedTuple):
-    status: HTTPStatus
-    body: bytes
-    content_type: str = "application/json"
-
-    @classmethod
-    def error(cls, status: HTTPStatus, code: str, text: str) -> _Response:
-        return cls(status, json.encode({"error": {"code": code, "text": text}}) + b"\n")
-
-    def head(self) -> bytes:
-        extra = {
-            HTTPStatus.UNAUTHORIZED: "WWW-Authenticate: Bearer\r\n",
-            HTTPStatus.METHOD_NOT_ALLOWED: "Allow: GET, HEAD\r\n",
-        }.get(self.status, "")
-        return (
-            f"HTTP/1.1 {self.status.value} {self.status.phrase}\r\nContent-Type: {self.content_type}\r\n"
-            f"Content-Length: {len(self.body)}\r\nCache-Control: no-store\r\nConnection: close\r\n{extra}\r\n"
-        ).encode()
+def _metrics_response(datadirs: Sequence[DataDir], *, needs_service: bool) -> Response:
+    return Response(HTTPStatus.OK, metrics_text(datadirs, needs_service=needs_service), CONTENT_TYPE)
 
 
-def _metrics_response(datadirs: Sequence[DataDir], *, needs_service: bool) -> _Response:
-    return _Response(HTTPStatus.OK, metrics_text(datadirs, needs_service=needs_service), CONTENT_TYPE)
-
-
-def _health_response(datadirs: Sequence[DataDir], *, needs_service: bool) -> _Response:
+def _health_response(datadirs: Sequence[DataDir], *, needs_service: bool) -> Response:
     result = health(datadirs, needs_service=needs_service)
     status = HTTPStatus.OK if result.ok else HTTPStatus.SERVICE_UNAVAILABLE
-    return _Response(status, json.encode(result) + b"\n")
+    return Response(status, json.encode(result) + b"\n")
 
 
 class _Page:
-    """Computes one response at a time in a thread, and shares it among all who ask meanwhile."""
+    """Computes one response at a time, and shares it among all who ask meanwhile."""
 
-    def __init__(self, compute: Callable[[], _Response]) -> None:
-        self._compute, self._lock = compute, asyncio.Lock()
-        self._latest: _Response | None = None
+    def __init__(self, compute: Callable[[], Response]) -> None:
+        self._compute, self._lock = compute, threading.Lock()
+        self._latest: Response | None = None
         self._reuse_until = 0.0
 
-    async def response(self) -> _Response:
-        async with self._lock:
+    def response(self) -> Response:
+        with self._lock:
             if self._latest is None or time.monotonic() >= self._reuse_until:
-                self._latest = await asyncio.to_thread(self._guarded)
+                self._latest = self._guarded()
                 self._reuse_until = time.monotonic() + _REUSE_S
             return self._latest
 
-    def _guarded(self) -> _Response:
+    def _guarded(self) -> Response:
         try:
             return self._compute()
         except Exception as error:  # its text may hold a path or a secret
             code = error.code if isinstance(error, ClusterError) else "bug"
             advice = "the metrics cannot be read; `assent metrics --once` says why"
-            return _Response.error(HTTPStatus.INTERNAL_SERVER_ERROR, code, advice)
+            return _error(HTTPStatus.INTERNAL_SERVER_ERROR, code, advice)
 
 
-class _Server:
+class _Server(HttpServer):
+    timeout = 0.5
+
     def __init__(self, endpoint: Endpoint, pages: dict[str, _Page]) -> None:
-        self._endpoint, self._pages = endpoint, pages
-        self._is_silent: dict[asyncio.Task[None], bool] = {}
-        """The task of each open connection, oldest first, with True while it waits for the client."""
-
-    async def run(self, listener: socket.socket, on_ready: Callable[[], None]) -> None:
-        stop = asyncio.Event()
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
-        server = await asyncio.start_server(self._connected, sock=listener, limit=_MAX_HEAD_BYTES)
-        on_ready()
-        await stop.wait()
-        server.close()
-
-    async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task, transport = asyncio.current_task(), writer.transport  # TLS replaces the writer's
-        assert task is not None
+        self.endpoint, self.pages = endpoint, pages
+        self._is_stopped = False
         try:
-            if self._make_room():
-                self._is_silent[task] = True
-                with suppress(OSError, EOFError, asyncio.CancelledError):  # asyncio would log a traceback
-                    await self._exchange(reader, writer, task)
-        finally:
-            self._is_silent.pop(task, None)
-            transport.abort()
+            super().__init__(endpoint.host, endpoint.port, _Handler)
+        except OSError as error:
+            reason = os.strerror(error.errno or 0).lower()
+            raise StateError(
+                f"cannot listen on {endpoint.host} port {endpoint.port}: {reason}",
+                code="metrics-cannot-listen",
+            ) from None
 
-    def _make_room(self) -> bool:
-        if len(self._is_silent) < MAX_CONNECTIONS:
-            return True
-        oldest = next((task for task, is_silent in self._is_silent.items() if is_silent), None)
-        if oldest is not None:
-            del self._is_silent[oldest]
-            oldest.cancel()
-        return oldest is not None
+    def serve_until_stopped(self) -> None:
+        # `serve_forever` can be ended only from another thread, and the process may be unable to start one.
+        while not self._is_stopped:
+            self.handle_request()
+            self.service_actions()
 
-    async def _exchange(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task: asyncio.Task[None]
-    ) -> None:
-        async with asyncio.timeout(_REQUEST_S):
-            head = await self._read_head(reader, writer)
-        self._is_silent[task] = False
-        response = await self._respond(head)
-        self._is_silent[task] = True
-        async with asyncio.timeout(_REQUEST_S):
-            writer.write(response.head() + (b"" if head.startswith("HEAD ") else response.body))
-            writer.close()
-            await writer.wait_closed()
+    def stop(self) -> None:
+        self._is_stopped = True
 
-    async def _read_head(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str:
-        """Return the request's line and headers, or "" if they are too long."""
-        if (tls := self._endpoint.tls) is not None:
+    def get_request(self) -> tuple[socket.socket, Any]:
+        connection, address = super().get_request()
+        if (tls := self.endpoint.tls) is not None:
             tls.renew()
-            await writer.start_tls(tls.context)
-        try:
-            return (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
-        except asyncio.LimitOverrunError:
-            return ""
+            # The connection's own thread does the handshake with its first read, so a silent client blocks nobody.
+            connection = tls.context.wrap_socket(connection, server_side=True, do_handshake_on_connect=False)
+        return connection, address
 
-    async def _respond(self, head: str) -> _Response:
-        first, *lines = head.split("\r\n")
-        request = _REQUEST_LINE.fullmatch(first)
-        if request is None:
-            return _Response.error(
-                HTTPStatus.BAD_REQUEST, "malformed-request", "send a short HTTP/1.1 request"
+
+class _Handler(Handler):
+    server: _Server
+    max_head_bytes = 8192
+    response_headers: ClassVar = {"Allow": "GET, HEAD"}
+
+    def respond(self) -> Response:
+        path = self.path.partition("?")[0]
+        if path not in self.server.pages:
+            raise Rejected(HTTPStatus.NOT_FOUND, "not-found", "ask for /metrics or /healthz")
+        if self.command not in ("GET", "HEAD"):
+            raise Rejected(HTTPStatus.METHOD_NOT_ALLOWED, "method-not-allowed", "use GET")
+        if path == "/metrics":
+            self._check_token()
+        return self.server.pages[path].response()
+
+    def error_response(self, rejected: Rejected) -> Response:
+        return _error(rejected.status, rejected.code, rejected.text)
+
+    def _check_token(self) -> None:
+        scheme, _, token = self.header("Authorization").partition(" ")
+        if scheme.lower() != "bearer" or not hmac.compare_digest(token.encode(), self.server.endpoint.token):
+            raise Rejected(
+                HTTPStatus.UNAUTHORIZED,
+                "invalid-token",
+                "send the bearer token from the file that `assent metrics` names when it starts",
             )
-        method, path = request.groups()
-        if path not in self._pages:
-            return _Response.error(HTTPStatus.NOT_FOUND, "not-found", "ask for /metrics or /healthz")
-        if method not in ("GET", "HEAD"):
-            return _Response.error(HTTPStatus.METHOD_NOT_ALLOWED, "method-not-allowed", "use GET")
-        headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
-        refusal = self._refusal(headers) if path == "/metrics" else None
-        return refusal or await self._pages[path].response()
-
-    def _refusal(self, headers: dict[str, str]) -> _Response | None:
-        """Return the response for a client that may not see the balances, or None if it may."""
-        scheme, _, token = headers.get("authorization", "").partition(" ")
-        if scheme.lower() == "bearer" and hmac.compare_digest(token.encode(), self._endpoint.token):
-            return None
-        return _Response.error(
-            HTTPStatus.UNAUTHORIZED,
-            "invalid-token",
-            "send the bearer token from the file that `assent metrics` names when it starts",
-        )

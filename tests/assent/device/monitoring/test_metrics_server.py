@@ -16,8 +16,9 @@ import pytest
 from e2e.warm import Warm
 from worlds.certificates import certificate
 
+from assent._device.http_server import MAX_CONNECTIONS
 from assent._device.monitoring.checks import REASON_TEXTS, ReasonCode
-from assent._device.monitoring.server import MAX_CONNECTIONS, read_endpoint
+from assent._device.monitoring.server import read_endpoint
 from assent._device.processes.program import program
 from assent.cli.commands import run
 from cluster.errors import ClusterError
