@@ -21,6 +21,7 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
 from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
@@ -29,7 +30,7 @@ __all__ = ["drive_wallet"]
 _LOOK_EVERY_S, _BUSY_LOOK_EVERY_S = 0.25, 0.1
 """How often a thread looks for what no file announces, and how soon after a round that had work."""
 
-_SHORTEST_PAUSE_S = 0.002
+_SHORTEST_PAUSE_MS = 2
 
 
 class _Outdated(BaseException):
@@ -123,15 +124,18 @@ class Pacer:
     def __init__(self, watch: FileWatch, *, is_eager: bool) -> None:
         self._watch = watch
         self._is_eager = is_eager
-        self._pause_s = _SHORTEST_PAUSE_S
+        self._backoff = Backoff(_SHORTEST_PAUSE_MS, round(1_000 * _LOOK_EVERY_S))
 
     def wait(self, rests_until_s: float, *, had_work: bool) -> None:
         """Sleep until the next round. Before the monotonic time `rests_until_s`, only a change can bring work."""
         look_s = _BUSY_LOOK_EVERY_S if had_work else _LOOK_EVERY_S
-        if not self._is_eager or self._watch.descriptor is None:
-            pause_s = look_s
+        if had_work:
+            self._backoff.reset()
+        if self._is_eager and self._watch.descriptor is not None:
+            self._backoff.next_pause_ms()
         else:
-            pause_s = _SHORTEST_PAUSE_S if had_work else self._pause_s
+            self._backoff.pause_ms = round(1_000 * look_s)
+        pause_s = self._backoff.pause_ms / 1_000
         until_s = max(rests_until_s, time.monotonic() + look_s)
-        has_changed = self._watch.wait(pause_s, until_s, gather_s=min(pause_s, _BUSY_LOOK_EVERY_S))
-        self._pause_s = min(2 * pause_s, _LOOK_EVERY_S) if has_changed else _SHORTEST_PAUSE_S
+        if not self._watch.wait(pause_s, until_s, gather_s=min(pause_s, _BUSY_LOOK_EVERY_S)):
+            self._backoff.reset()

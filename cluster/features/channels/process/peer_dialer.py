@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Container, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from queue import SimpleQueue
 from threading import Lock, Thread
 
@@ -12,6 +12,7 @@ from chain.connector import Connector
 from cluster.errors import ConfigError
 from cluster.features.channels.process.peer_socket import reason_of
 from cluster.io.transport import check_endpoint
+from cluster.protocol.machine.pacing import Backoff
 
 CONNECT_S = 10.0
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 60.0
@@ -25,13 +26,17 @@ MAX_ATTEMPTS = 32
 """The most attempts at one time. Each has a thread, because resolving a name and asking a proxy block."""
 
 
+def _backoff(first_s: float = FIRST_PAUSE_S) -> Backoff:
+    return Backoff(round(1_000 * first_s), round(1_000 * LONGEST_PAUSE_S))
+
+
 @dataclass(slots=True)
 class _Target:
     addresses: tuple[str, ...]
     place: int = 0
     """The index of the address to call next."""
     due_s: float = 0.0
-    pause_s: float = FIRST_PAUSE_S
+    backoff: Backoff = field(default_factory=_backoff)
     is_dialling: bool = False
 
 
@@ -93,15 +98,16 @@ class Dialer:
         """Put off the next call to a peer, after all its addresses have failed or a connection has ended."""
         if (target := self._targets.get(peer)) is not None:
             target.place = 0
-            pause_s = FIRST_PAUSE_S if lasted_s >= STEADY_S else target.pause_s
-            target.due_s, target.pause_s = now_s + pause_s, min(2 * pause_s, LONGEST_PAUSE_S)
+            if lasted_s >= STEADY_S:
+                target.backoff = _backoff()
+            target.due_s = now_s + target.backoff.next_pause_ms() / 1_000
 
     def call_back(self, peer: bytes, now_s: float) -> None:
         """Make a peer due now, however short its last connections were."""
         if (target := self._targets.get(peer)) is not None:
             target.place = 0
             target.due_s = now_s
-            target.pause_s = CALL_BACK_PAUSE_S
+            target.backoff = _backoff(CALL_BACK_PAUSE_S)
 
     def close(self) -> None:
         """Close the sockets of all calls, including those that finish later."""

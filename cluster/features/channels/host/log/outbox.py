@@ -14,6 +14,7 @@ from cluster.features.channels.host.context import Context
 from cluster.features.channels.host.log.members import Members
 from cluster.features.channels.protocol.members.orders import MAX_ORDERS, Order, Reply
 from cluster.features.channels.protocol.members.payment_orders import AskLapsed, AskPayment
+from cluster.protocol.machine.pacing import Backoff
 from cluster.protocol.messages.channels import ChannelPayload
 from cluster.protocol.messages.kinds import Kind
 from lightning.group import Group
@@ -175,7 +176,8 @@ class OrderWindow[Asker]:
         self._waiting: dict[bytes, tuple[Asker, int]] = {}
         self._under_way: dict[bytes, int] = {}
         """By order, the number of its message."""
-        self._pause_ms = FIRST_PAUSE_MS
+        self._backoff = Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+        self._pause_ms = self._backoff.next_pause_ms()
         self._silent_since_ms = 0
 
     @property
@@ -212,10 +214,11 @@ class OrderWindow[Asker]:
     def note_answered(self, number: int, now_ms: int) -> None:
         """Note the answer to any message. Earlier ones have been answered too, or were lost with a connection."""
         self._under_way = {order: its for order, its in self._under_way.items() if its > number}
-        self._pause_ms = FIRST_PAUSE_MS
+        self._backoff.reset()
+        self._pause_ms = self._backoff.next_pause_ms()
         self._silent_since_ms = now_ms
 
     def _note_silence(self, now_ms: int) -> None:
         if self._under_way and now_ms - self._silent_since_ms >= self._pause_ms:
             self._under_way.clear()
-            self._pause_ms = min(2 * self._pause_ms, LONGEST_PAUSE_MS)
+            self._pause_ms = self._backoff.next_pause_ms()

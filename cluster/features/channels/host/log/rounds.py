@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -29,6 +29,7 @@ from cluster.features.channels.protocol.members.payment_orders import AskPreimag
 from cluster.features.channels.protocol.members.pieces import AskPieces
 from cluster.features.channels.protocol.members.signing_orders import AskNonces
 from cluster.features.channels.protocol.members.transfer import Sender
+from cluster.protocol.machine.pacing import Backoff
 from lightning.group import Group
 from lightning.values import Refusal
 
@@ -90,8 +91,10 @@ class Rounds:
     def __init__(self, group: Group, context: Context, members: Members, records: HostRecords) -> None:
         self._group, self._context, self._members, self._records = group, context, members, records
         self._outbox = Outbox(group, context, members)
-        self._caught_up: dict[int, tuple[int, int]] = {}
-        """By member, when it was last sent a state, and the pause if it does not answer."""
+        self._catch_ups = defaultdict[int, Backoff](
+            lambda: Backoff(2 * _CATCH_UP_EVERY_MS, _LONGEST_CATCH_UP_MS)
+        )
+        """By member, the pause after the last state that it was sent, if it does not answer."""
         self._sender = Sender()
         self._nonces: Inbox | None = None
         self._reminded: set[int] = set()
@@ -113,11 +116,15 @@ class Rounds:
     def catch_up(self, member: int) -> None:
         """Send a member the newest certified state, unless it was sent a moment ago."""
         records, now_ms = self._records, self._context.now_ms
-        last_ms, pause_ms = self._caught_up.get(member, (now_ms - _CATCH_UP_EVERY_MS, _CATCH_UP_EVERY_MS))
-        if self._outbox.has_answered(member, last_ms):
-            pause_ms = _CATCH_UP_EVERY_MS
-        if records.certificate is not None and now_ms - last_ms >= pause_ms:
-            self._caught_up[member] = now_ms, min(2 * pause_ms, _LONGEST_CATCH_UP_MS)
+        last_ms = self._catch_ups[member].sent_ms
+        if (
+            last_ms is not None
+            and now_ms - last_ms >= _CATCH_UP_EVERY_MS
+            and self._outbox.has_answered(member, last_ms)
+        ):
+            del self._catch_ups[member]
+        if records.certificate is not None and self._catch_ups[member].is_due(now_ms):
+            self._catch_ups[member].sent(now_ms)
             self.tell(
                 (member,), self._sender.offer(member, CatchUp(records.state, records.certificate), now_ms)
             )
