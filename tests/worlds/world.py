@@ -149,9 +149,6 @@ class ScriptedJudge:
     paid: PaidByChannel | None = None
     restored: RestoredHolds = field(default_factory=RestoredHolds)
 
-    def removed_payees(self, wallet_id: bytes, payees: list[bytes]) -> frozenset[bytes]:
-        return frozenset()
-
     def use_proofs(self, rules: object) -> None:
         pass
 

@@ -70,10 +70,7 @@ def _load_handler(node: Node, past: PolicyPast) -> PayeeHandler:
         lambda: node.heads.settled,
         node.signing.verdicts.judge_all,
     )
-    handler = PayeeHandler(surroundings)
-    node.signing.tickets.precedents.removed = handler.removed_among
-    node.judge.removed_payees = lambda wallet_id, payees: frozenset(handler.removals_of(wallet_id, payees))
-    return handler
+    return PayeeHandler(surroundings)
 
 
 def payees_shown(node: Node, wall_ms: int, prefix: str | None = None) -> list[PayeeProposed]:

@@ -244,7 +244,7 @@ class Judge(Protocol):
     """Judges one node's requests, and tracks the state that its judgements depend on."""
 
     removed_payees: Callable[[bytes, Sequence[bytes]], frozenset[bytes]]
-    """Finds which of some payees were removed for a wallet. The handler of proposals sets it when it loads."""
+    """Finds which of some payees were removed for a wallet. Until a node sets it, every payee counts as removed."""
 
     @property
     def profiles(self) -> Profiles:

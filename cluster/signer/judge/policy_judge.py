@@ -117,7 +117,8 @@ class PolicyJudge(Timekeeper):
         self._proof_rules: ProofRules | None = None
         self._log = chain
         self.paid: PaidByChannel | None = None
-        self.removed_payees: Callable[[bytes, Sequence[bytes]], frozenset[bytes]] = lambda *_: frozenset()
+        self.removed_payees: Callable[[bytes, Sequence[bytes]], frozenset[bytes]]
+        self.removed_payees = lambda wallet_id, payees: frozenset(payees)
 
     def with_payments(self) -> PaidByChannel:
         """Return `paid`, which is created on the first call."""

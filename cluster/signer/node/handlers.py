@@ -32,6 +32,7 @@ from cluster.protocol.messages.kinds import (
     Kind,
 )
 from cluster.protocol.messages.spending.offline import BundleReply
+from cluster.protocol.messages.spending.signing import PayeeRemoved
 from cluster.protocol.messages.wallet_relay import WalletRelayReply
 from cluster.protocol.records.changes import ChangeListsProposed
 from cluster.protocol.records.channel.channels import BookingRecord
@@ -46,6 +47,7 @@ from cluster.protocol.records.signer.swaps import SwapLocked, SwapRecord
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.table import read
 from cluster.protocol.requests.proof_requests import carries_proof
+from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import Fitness
 from cluster.protocol.wallets.scheme_table import SCHEMES
@@ -153,7 +155,9 @@ class Handlers:
             lacks_code=self.parts.lacks,
         )
         self.clocks = ClockHandler(roster, self.me, boot_id, judge, wallets)
-        tickets = Tickets(wallets, judge, records, may_ripen, partial(is_overruled, roster, self.board))
+        tickets = Tickets(
+            wallets, judge, records, may_ripen, partial(is_overruled, roster, self.board), self._removed_among
+        )
         self.signing = SigningHandler(
             roster,
             self.board,
@@ -208,6 +212,9 @@ class Handlers:
 
     def _tip_height(self) -> int | None:
         return self.chain.tip[0] or None
+
+    def _removed_among(self, subject: Subject) -> PayeeRemoved | None:
+        return None if self.policies.payees is None else self.policies.payees.removed_among(subject)
 
     def _amended(self) -> tuple[bytes, ...]:
         return self.holds.policies.amended

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,6 +11,7 @@ from cluster.protocol.board.moves import is_moved
 from cluster.protocol.machine.clock_skew import PeerClocks
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.codec import Message
 from cluster.protocol.messages.kinds import Hello, WalletState
 from cluster.protocol.messages.types import MESSAGE_LIFE_MS
@@ -47,11 +48,13 @@ class PolicyHandler:
         catch_up: CatchUp,
     ) -> None:
         self._roster = roster
+        self._board = board
         self._judge = judge
         self._wallets = wallets
         judge.profiles.wallets = KnownWallets(
             wallets, roster, judge.suspensions.keys, partial(is_moved, board)
         )
+        judge.removed_payees = self._removed_payees
         self.own = Changes(roster, board, judge, catch_up)
         self.heard = PeerChanges(roster, board, judge, wallets)
         self.payee_gate: PayeeGate | None = None
@@ -76,6 +79,13 @@ class PolicyHandler:
     def payees(self) -> PayeeHandler | None:
         """The handler of proposed payees, or None until this node has had a proposal."""
         return None if self.payee_gate is None else self.payee_gate.handler
+
+    def _removed_payees(self, wallet_id: bytes, payees: Sequence[bytes]) -> frozenset[bytes]:
+        if self.payees is not None:
+            return frozenset(self.payees.removals_of(wallet_id, payees))
+        # A removal that this node lacks the code to read may name any payee.
+        lacks_code = self.payee_gate is None or self.payee_gate.has_failed
+        return frozenset(payees if lacks_code and self._board.of_kind(StatementKind.REMOVAL) else ())
 
     def payee_age_ms(self, proposal_id: bytes, turn: Turn) -> int | None:
         """Return how long this node has known a proposed payee, or None."""

@@ -44,18 +44,23 @@ _MAX_LOOKED_AT = 32
 """How many earlier payments of the same amount to the same payee are looked at for one request."""
 
 _Paying = SignedRecord | ApprovalRecord | PaymentBooked
+Removed = Callable[[Subject], PayeeRemoved | None]
 
 
 class Precedents:
     """Finds the earlier refusals and payments that concern a request. Archived payments are read from the log."""
 
     def __init__(
-        self, judge: Judge, wallets: Mapping[bytes, Wallet], log: RecordLog, rejections: Rejections
+        self,
+        judge: Judge,
+        wallets: Mapping[bytes, Wallet],
+        log: RecordLog,
+        rejections: Rejections,
+        removed: Removed,
     ) -> None:
         self._judge, self._wallets, self._log = judge, wallets, log
         self.refused = RefusedPayees()
-        self.removed: Callable[[Subject], PayeeRemoved | None] = lambda subject: None
-        """Finds a removed payee of a request. The handler of proposals sets it when it loads."""
+        self.removed = removed
         self.rejections = rejections
         self.kept: KeptRejections | None = None
         self._recent: dict[tuple[bytes, int], list[_Paying]] = {}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec import structs
@@ -68,7 +69,7 @@ from cluster.signer.node.requests.commitments import Commitments
 from cluster.signer.node.requests.paid_payees import PaidPayees
 from cluster.signer.node.requests.peer_refusals import PeerRefusals
 from cluster.signer.node.requests.people_replies import PeopleReplies
-from cluster.signer.node.requests.precedents import Precedents
+from cluster.signer.node.requests.precedents import Precedents, Removed
 from cluster.signer.node.requests.rejections import IsOverruled, Rejections
 from cluster.signer.node.requests.signed_tags import SignedTags
 from cluster.signer.node.requests.ticket import State, Ticket, TicketTrace, trace_of
@@ -120,6 +121,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         chain: RecordLog,
         may_ripen: Callable[[], bool],
         is_overruled: IsOverruled,
+        removed: Removed,
     ) -> None:
         super().__init__(trace_of, chain)
         self._wallets = wallets
@@ -127,7 +129,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._just_parsed: Subject | None = None
         self.people = PeopleReplies()
         self.refusals = PeerRefusals()
-        self.precedents = Precedents(judge, wallets, chain, Rejections(is_overruled))
+        self.precedents = Precedents(judge, wallets, chain, Rejections(is_overruled), removed)
         self.commitments = Commitments()
         self.signed_tags = SignedTags(judge, chain)
         self.paid_payees = PaidPayees(chain)
@@ -137,7 +139,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
         self._may_ripen = may_ripen
-        self._is_overruled = is_overruled
+        self._empty_copy = partial(Tickets, wallets, judge, chain, may_ripen, is_overruled, removed)
         self._notified: dict[tuple[bytes, str], None] = {}
 
     def is_behind(self) -> bool:
@@ -189,7 +191,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
 
     def _another(self) -> Tickets:
-        return Tickets(self._wallets, self._judge, self.chain, self._may_ripen, self._is_overruled)
+        return self._empty_copy()
 
     def of(self, message: Message) -> Ticket:
         """Return the request that a message refers to. Raises BadMessage if it is unknown or for another wallet."""

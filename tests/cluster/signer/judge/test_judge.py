@@ -76,6 +76,7 @@ def judge_of(
     world: PolicedWorld, *entries: PolicyRecord | RecoveredRecord | ClockRecord | BootRecord
 ) -> PolicyJudge:
     judge = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, MemoryLog())
+    judge.removed_payees = lambda *_: frozenset()
     for entry in entries:
         judge.apply(entry, NO_WALLET)
     return judge
@@ -156,6 +157,12 @@ def test_a_policy_takes_force_with_its_record_and_the_last_one_counts(world: Pol
     assert again.digest_for(bytes(32)) == profile_of_text(strict).digest
 
 
+def test_a_judge_that_no_node_has_told_of_removals_approves_no_payee(world: PolicedWorld) -> None:
+    judge = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, MemoryLog())
+    judge.apply(in_force(), NO_WALLET)
+    assert says(judge, subject(world, "a"))[0] is Decision.ASK
+
+
 def test_a_text_that_does_not_load_changes_nothing(world: PolicedWorld) -> None:
     judge = judge_of(world, in_force())
     for bad in ("", "schema: 1", POLICY + "surprise: 1\n", POLICY.replace("24h", "24"), "\x1b[2J", "a: &b 1"):
@@ -174,7 +181,7 @@ def test_a_wallets_own_policy_comes_before_the_one_for_all(world: PolicedWorld) 
     assert says(judge, two) == (Decision.REFUSE, ("policy-tier",))
     adopt(judge, UNLIMITED)
     assert says(judge, two)[0] is Decision.REFUSE, "the one for all does not replace it"
-    alone = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, MemoryLog())
+    alone = judge_of(world)
     alone.apply(in_force(), two.wallet.wallet_id)
     assert says(alone, two) == APPROVED
     assert says(alone, one)[1] == ("policy-none",)

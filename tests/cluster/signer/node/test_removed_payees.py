@@ -14,6 +14,7 @@ from cluster.admin.policy.payee_finding import find_payee
 from cluster.admin.policy.payee_views import shown_at_node
 from cluster.admin.signing.answered import Answered
 from cluster.admin.signing.precedent_lines import precedents_at_approver, precedents_at_node
+from cluster.errors import StateError
 from cluster.protocol.board.payee_drafts import Draft
 from cluster.protocol.messages.changes.board import StatementKind
 from cluster.protocol.messages.changes.payees import PayeeName, PayeeReport
@@ -88,6 +89,23 @@ def test_a_node_that_was_off_for_months_still_removes_the_payee() -> None:
     world.restart("node2")
     world.settle(11_000)
     assert not world.listing()
+
+
+def test_a_node_that_cannot_read_a_removal_pays_nobody_unasked_until_it_restarts(monkeypatch) -> None:
+    def fail(node, past):
+        raise StateError("removed by an upgrade", code="restart-needed")
+
+    with monkeypatch.context() as patch:
+        patch.setattr("cluster.admin.policy.payee_verbs._load_handler", fail)
+        world = SupplierWorld(listing(ACME, OTHER))
+    assert world.is_paid_unasked()
+    world.disallow()
+    assert [world.node(name).policies.payees for name in world.node_names] == [None] * 3
+    assert not world.is_paid_unasked()
+    for name in world.node_names:
+        world.restart(name)
+    world.settle(11_000)
+    assert (world.is_paid_unasked(), world.is_paid_unasked(OTHER)) == (False, True)
 
 
 def test_a_frozen_wallet_loses_the_payee_too() -> None:

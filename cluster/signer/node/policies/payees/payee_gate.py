@@ -39,7 +39,7 @@ class PayeeGate(Part):
         self._load = load
         self.past = PolicyPast(board)
         self.handler: PayeeHandler | None = None
-        self._has_warned = False
+        self.has_failed = False
 
     def opened(self) -> PayeeHandler:
         """Return the handler. Raise StateError if its code does not load."""
@@ -59,7 +59,7 @@ class PayeeGate(Part):
 
     def tick(self, turn: Turn) -> int | None:
         """Advance the proposals, and return the next deadline. If the code does not load, the node signs on."""
-        if self.handler is None and (self._has_warned or not any(map(self._board.of_kind, _KINDS))):
+        if self.handler is None and (self.has_failed or not any(map(self._board.of_kind, _KINDS))):
             return None
         try:
             handler = self.opened()
@@ -68,6 +68,6 @@ class PayeeGate(Part):
                 raise
             text = "the code for proposed payees did not load, as after an upgrade; restart this node"
             turn.notify(Notice(NO_ID, "", text, RESTART_NEEDED))
-            self._has_warned = True
+            self.has_failed = True
             return None
         return handler.tick(turn)
