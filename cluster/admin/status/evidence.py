@@ -13,16 +13,11 @@ from cluster.admin.control.requests import GetEvidence
 from cluster.admin.control.status_replies import EvidenceShown
 from cluster.errors import StateError, UsageError
 from cluster.protocol.evidence.collecting import Archive, Caught
+from cluster.protocol.evidence.everybody import all_time_roster, with_distinct_names
 from cluster.protocol.evidence.file import AnyEvidence, write_evidence
 from cluster.protocol.evidence.oracles import OracleEvidence, oracle_name
 from cluster.protocol.evidence.proof import FORKED, MAX_INDEX, Evidence
-from cluster.protocol.members.copies import (
-    all_time_roster,
-    has_changed_nodes,
-    verified_history,
-    with_distinct_names,
-    with_history,
-)
+from cluster.protocol.members.copies import has_changed_nodes, verified_history, with_history
 from cluster.protocol.members.history import History
 from cluster.protocol.messages.codec import encode, header_of, open_inner
 from cluster.protocol.messages.kinds import Kind, SignedMessage

@@ -23,7 +23,8 @@ from cluster.features.audit.sources import (
 )
 from cluster.features.audit.wallets import complete_wallets
 from cluster.io.settings.files import profile_of_texts
-from cluster.protocol.members.copies import all_time_roster, verified_history, with_distinct_names
+from cluster.protocol.evidence.everybody import all_time_roster, with_distinct_names
+from cluster.protocol.members.copies import verified_history
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import Body as StatementBody
 from cluster.protocol.members.statements import read_statement

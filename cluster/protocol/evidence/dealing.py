@@ -14,9 +14,10 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.protocol.evidence.everybody import all_time_roster
 from cluster.protocol.evidence.finding import Finding, NotProven
 from cluster.protocol.members.attempt import Attempt, Lie, LieKind, Said
-from cluster.protocol.members.copies import all_time_roster, verified_history
+from cluster.protocol.members.copies import verified_history
 from cluster.protocol.members.dealing_statements import Accused, Certified, Contributed
 from cluster.protocol.members.history import History
 from cluster.protocol.members.lies import contradictions, false_copies, lies_in, rival_acknowledgements

@@ -16,9 +16,10 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.protocol.evidence.dealing import DealingEvidence, prove_lie
+from cluster.protocol.evidence.everybody import all_time_roster
 from cluster.protocol.evidence.finding import Finding, NotProven
 from cluster.protocol.evidence.orders import order_fault
-from cluster.protocol.members.copies import all_time_roster, history_of, wallets_ever, with_joined
+from cluster.protocol.members.copies import history_of, wallets_ever, with_joined
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import (
     Code,

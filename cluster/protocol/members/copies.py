@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import accumulate
 
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from cluster.errors import ConfigError, StateError
-from cluster.protocol.members.effective import chain_of, current_charter, effective_roster, viewer_entry
-from cluster.protocol.members.epoch import with_members
+from cluster.protocol.members.effective import chain_of, current_charter, effective_roster
 from cluster.protocol.members.history import History, acknowledgements_last
 from cluster.protocol.members.nodes import Exit
 from cluster.protocol.members.quorum import counted_signatures, majority
@@ -22,7 +21,7 @@ from cluster.protocol.records.journal import RosterRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.members import LinkRecord
 from cluster.protocol.records.table import note
-from cluster.protocol.roster.roster import LaterRoster, Roster, RosterError, digest
+from cluster.protocol.roster.roster import Roster, RosterError, digest
 from cluster.protocol.wallets.backup import Backup, BackupError, Sharing, decode_backup
 from cluster.protocol.wallets.charter import Charter
 from cluster.protocol.wallets.origin import origin_of, with_holders
@@ -204,29 +203,3 @@ def removed_error(name: str) -> ConfigError:
         f"{name} was removed or replaced, and a removed key never counts again; join with a new seed phrase",
         code="member-removed",
     )
-
-
-def all_time_roster(history: History) -> Roster:
-    """Return a roster of everybody who is or was a member. It tells whose a key is, and must never be obeyed."""
-    if not history.links:
-        return history.first
-    members = {key: m for epoch in history.epochs.values() for key, m in epoch.members.items()}.values()
-    return LaterRoster(
-        **asdict(with_members(history.first, members, history.nodes.values())),
-        first=history.first,
-        viewers=tuple(viewer_entry(member, {}) for member in members if member.kind == "viewer"),
-        former=(),
-        excluded=frozenset(),
-    )
-
-
-def with_distinct_names(roster: Roster) -> Roster:
-    """Return the roster with the start of its key after the name of each node that a later one is also called."""
-    newest = {node.name: node for node in roster.nodes}
-    nodes = (
-        node
-        if newest[node.name] is node
-        else replace(node, name=f"{node.name} (old, {node.identity.hex()[:8]})")
-        for node in roster.nodes
-    )
-    return replace(roster, nodes=tuple(nodes))
