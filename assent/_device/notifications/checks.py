@@ -18,7 +18,9 @@ from cluster.process.control_socket import process_at
 
 __all__ = ["NOBODY_ADVICE", "DestinationShown", "NotifierShown", "notifier_problems", "show_notifier"]
 
-NOBODY_ADVICE = "add an ntfy topic or a command with `assent notify add`; see `assent pages approve`"
+NOBODY_ADVICE = (
+    "add an ntfy topic or a command with `assent notify add`; see `assent pages approve#be-notified`"
+)
 
 
 class DestinationShown(Struct, frozen=True):

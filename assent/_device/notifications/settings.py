@@ -46,7 +46,7 @@ __all__ = [
 ]
 
 DESKTOP = "desktop"
-_HEAD = "# Where this device sends notifications (`assent pages approve`). Changes apply within seconds.\n"
+_HEAD = "# Where this device sends notifications (`assent pages approve#be-notified`). Changes apply within seconds.\n"
 
 
 class Source(StrEnum):
