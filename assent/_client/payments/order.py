@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
-from assent._client.parsing.payees import Payee
 from assent._client.payment_state.database.sources import SourceBill
 from assent._client.payment_state.rules.model import LONG_LIFE_MS, fingerprint
 from assent._client.payments.fees import Fee
@@ -27,6 +27,9 @@ from cluster.protocol.records.client.payments import (
 from cluster.protocol.records.log import Body
 from cluster.protocol.requests.service.payment_results import PayeeTexts
 from taproot import MAX_INPUTS, Invoice, Network, OutPoint
+
+if TYPE_CHECKING:
+    from assent._client.parsing.payees import Payee
 
 __all__ = ["Intending", "Link", "Merging", "Order", "output_of"]
 

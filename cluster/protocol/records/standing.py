@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from cluster.protocol.records.journal import (
     AddressRecord,
@@ -12,9 +13,11 @@ from cluster.protocol.records.journal import (
     UsedRecord,
 )
 from cluster.protocol.records.log import Body, Head, Record
-from cluster.protocol.records.past import Placed
 from cluster.protocol.records.snapshots import DELETION, SnapshotRecord, digest_of, packed
 from cluster.protocol.records.table import read
+
+if TYPE_CHECKING:
+    from cluster.protocol.records.past import Placed
 
 NONE_ENDED: Mapping[str, int] = {}
 """The default `ended` argument of `snapshot_of`, for a machine that does not count ended requests."""

@@ -6,14 +6,16 @@ Every `channels:` section of a profile and its bases applies. Only members of a 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import Struct
 
 from policy.judging.lightning import channel_tags as tags
 from policy.profile.channels import ChannelRule, total_cap
-from policy.profile.profile import Profile
 from policy.profile.wording import duration, rate, sats, shown
+
+if TYPE_CHECKING:
+    from policy.profile.profile import Profile
 
 LEAST_FEERATE = 253
 """BOLT 3's lowest fee rate, in sat per 1,000 weight."""

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from heapq import nlargest
+from typing import TYPE_CHECKING
 
 from policy.judging.lightning import channel_tags as tags
 from policy.judging.lightning.channels import Violation, Violations, limits_of
-from policy.profile.profile import Profile
 from policy.profile.wording import rate, sats
+
+if TYPE_CHECKING:
+    from policy.profile.profile import Profile
 
 FEE_COINS = 3
 """The most wallet coins that pay for one commitment."""

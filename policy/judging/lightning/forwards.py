@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from msgspec import Struct
 
 from policy.judging.lightning import channel_tags as tags
 from policy.judging.lightning.channels import Violation, Violations
 from policy.profile.channels import forward_rules
-from policy.profile.profile import Profile
 from policy.profile.routing import BalanceRange, ForwardRule
 from policy.profile.wording import msats, sats, shown
+
+if TYPE_CHECKING:
+    from policy.profile.profile import Profile
 
 
 class Exposure(Struct, frozen=True):
