@@ -62,8 +62,17 @@ def test_a_script_sets_up_members_despite_mistakes_and_an_interruption(cluster, 
 def test_a_channel_wallet_is_emptied_and_another_is_set_up_beside_it(tmp_path, btcd):
     with channel_cluster(tmp_path / "c", btcd, policy=OPEN, coins=1) as world:
         cluster, everything = world.cluster, ("--all", "--wallet", "channels", "--fee", "2sat/vB")
-        paid = cluster.run(CLIENT, "pay", MINER, *everything, passphrase=True).need()
-        assert paid["sent_sats"] > COIN_SATS - 1_000
-        assert paid["txid"] in btcd("getrawmempool")
+        client = cluster.begin(CLIENT, "pay", MINER, *everything)
+        try:
+            for name in cluster.nodes[:2]:
+                [matter] = eventually(cluster.node(name).pending, "the payment did not arrive")
+                cluster.approve(name, matter.id)
+            [txid] = eventually(lambda: btcd("getrawmempool"), "nothing was broadcast")
+            btcd.mine(6)
+            paid = cluster.finish(client).need()
+        finally:
+            client.kill()
+        [sent_sats] = world.amounts_sats(txid)
+        assert (paid["txid"], sent_sats > COIN_SATS - 1_000) == (txid, True)
         set_up_wallet(cluster, "second", "--name", "second")
         assert world.run("list", "--wallet", "second").need()["channels"] == []
