@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum
 
+from policy.comparing.edits import edits
 from policy.comparing.implying import Effort, TooHard
 from policy.comparing.layers import Layers, layers_of
 from policy.comparing.proofs import at_least_as_strict_on_proofs
@@ -64,8 +65,6 @@ def compare(old: Profile | None, new: Profile) -> Diff:
     if old is None:
         text = "there was no policy, so everything was refused"
         return Diff(Direction.LOOSER, (Change(Direction.LOOSER, "", 0, text),))
-    from policy.comparing.edits import edits  # imported late: most nodes never see their policy change
-
     before, after = layers_of(old), layers_of(new)
     whole, effort = _direction(before, after, Effort(MAX_STEPS)), Effort(MAX_EDIT_STEPS)
     changes = tuple(

@@ -49,7 +49,6 @@ OPTIONAL = (
     "frost.locks",
     "frost.nested",
     "lightning",
-    "policy.comparing.edits",
     "policy.explaining",
     "policy.exposure",
     "policy.judging.proofs",
@@ -162,4 +161,5 @@ def test_the_lines_that_a_node_loads_are_capped(loaded: Mapping[str, int]) -> No
 @pytest.mark.parametrize(("party", "command"), MAX_MODULES)
 def test_an_everyday_command_loads_few_modules(reports: Path, party: str, command: str) -> None:
     count = len(lines_loaded_by(command, reports))
+    print(f"{command} loads {count} modules")
     assert count <= MAX_MODULES[party, command], "PYTHONPROFILEIMPORTTIME=1 shows which import brings them in"
