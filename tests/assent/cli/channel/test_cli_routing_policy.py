@@ -6,7 +6,7 @@ from worlds.homely import AT_NODE, PASS
 
 from assent.cli.commands import run
 from assent.node import Node
-from tests.assent.cli import test_cli_offer_grants
+from tests.assent.cli.approving import test_cli_offer_grants
 
 home = test_cli_offer_grants.home
 

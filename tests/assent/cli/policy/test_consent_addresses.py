@@ -7,7 +7,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from tests.assent.cli.test_changes_cli import AT, PASS, home, init, running  # noqa: F401
 from worlds.air_gapped import SafeWorld
 from worlds.changing import WITH_NODES, ChangingWorld
 from worlds.policed import PolicedWorld
@@ -25,6 +24,7 @@ from cluster.protocol.requests.changes.destinations_shown import destination_lin
 from cluster.signer.node.owner_commands import Answer, NothingToAnswer, PolicyProposed
 from policy.profile.payee_lists import packed, payees_digest
 from taproot import Network, payee_text
+from tests.assent.cli.policy.test_changes_cli import AT, PASS, home, init, running  # noqa: F401
 
 COMPANY = (Path(__file__).parents[4] / "configs" / "company.yaml").read_text()
 SCRIPTS = [b"\x00\x14" + number.to_bytes(20, "big") for number in range(1, 1_001)]

@@ -2,7 +2,6 @@
 
 import pytest
 from msgspec.structs import replace
-from tests.cluster.features.channels.signer.test_member_preimages import World, standing_kinds
 from worlds.channel_members import OTHER
 from worlds.nested import fresh
 
@@ -13,6 +12,7 @@ from frost.locks import opening, unlock
 from lightning.book import BOOK_TAG, Purpose, lock_label
 from lightning.revocation import STATE_OLD, RevocationProof
 from lightning.values import Refusal
+from tests.cluster.features.channels.signer.paying.test_member_preimages import World, standing_kinds
 
 
 def proof_of(world, number, purpose=Purpose.SECRET):

@@ -25,7 +25,7 @@ from assent._device.phone.page_files import page_folder, publish_page
 from cluster.errors import ConfigError, StateError
 from cluster.features.phone.gateway.page import Page
 from cluster.features.phone.gateway.server import MAX_BYTES_IN_FLIGHT, Answer, GatewayServer, Tls
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.settings.gateway_config import GatewayConfig
 
 
 @pytest.fixture

@@ -2,7 +2,6 @@
 """A payment of ours that expired while the machines were off forces no exit, since they may be an old copy."""
 
 import pytest
-from tests.cluster.features.channels.host.test_outdated_state import Restored
 from worlds.channel_members import HOST, OTHER
 
 from assent._client.channels.status.health import health_of
@@ -17,6 +16,7 @@ from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.log.closing_duty import MUTUAL_BLOCKS
 from lightning.log.steps import Take
 from lightning.revocation import STATE_OLD
+from tests.cluster.features.channels.host.recovery.test_outdated_state import Restored
 
 WEEK_BLOCKS = 1_008
 
