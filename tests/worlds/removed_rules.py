@@ -26,7 +26,7 @@ ROOT = Path(__file__).parents[2]
 _MEMBERS_CODE = (
     "lightning/*.py",
     "lightning/log/*.py",
-    "cluster/features/channels/signer/*.py",
+    "cluster/features/channels/signer/**/*.py",
     "policy/judging/lightning/channels.py",
     "policy/judging/lightning/exit_coins.py",
     "policy/judging/lightning/forwards.py",
