@@ -397,7 +397,7 @@ def test_a_sole_client_needs_no_answer_of_the_members(purse, monkeypatch):
 def test_questions_have_a_limit_apart_from_dry_runs(office, limited, monkeypatch):
     purse, cluster = office[0], office[0].cluster
     members = [cluster.node(name).signing.tickets for name in cluster.node_names]
-    for store in members if limited == "members" else [cluster.coordinator.signing.signing.jobs]:
+    for store in members if limited == "members" else [cluster.coordinator.signing.jobs]:
         monkeypatch.setattr(store, "quota", Quota(failed=1))
     invoice = read_invoice(invoice_in(link_for(purse, SMALL)))
     with purse.opened() as (client, wallet):

@@ -120,15 +120,15 @@ def bench() -> Iterator[Bench]:
 
 def test_the_largest_answer_reaches_its_asker(bench: Bench) -> None:
     bench.link(f"tcp://127.0.0.1:{bench.listen(free_port())}")
-    assert bench.signers.links.status()[0]["answered_ms"] is None
-    bench.signers.links.ask(replace(QUERY, keys=(bytes(32),)))  # this oracle is not named
-    bench.signers.links.ask(replace(QUERY, count=MAX_ATTESTED, first=2**31 - 1))
+    assert bench.links.status()[0]["answered_ms"] is None
+    bench.links.ask(replace(QUERY, keys=(bytes(32),)))  # this oracle is not named
+    bench.links.ask(replace(QUERY, count=MAX_ATTESTED, first=2**31 - 1))
     bench.until(lambda: bench.answers)
     assert bench.answers == [replace(ANSWER, asker=ASKER, blocks=(TIP,) * MAX_ATTESTED)]
     bench.now_s, bench.is_silent = 3, True
-    bench.signers.links.ask(QUERY)
+    bench.links.ask(QUERY)
     bench.until(lambda: "silent" in bench.trouble)
-    assert bench.signers.links.status()[0]["answered_ms"] == 3000
+    assert bench.links.status()[0]["answered_ms"] == 3000
 
 
 def test_the_link_comes_back_after_a_restart_of_the_oracle(bench: Bench) -> None:
@@ -137,11 +137,11 @@ def test_the_link_comes_back_after_a_restart_of_the_oracle(bench: Bench) -> None
     bench.server.close()
     bench.server = None
     bench.until(lambda: bench.trouble)
-    bench.signers.links.ask(QUERY)
+    bench.links.ask(QUERY)
     bench.listen(port)
     bench.now_s += RECONNECT_S
     bench.until(lambda: not bench.trouble)
-    bench.signers.links.ask(QUERY)
+    bench.links.ask(QUERY)
     bench.until(lambda: bench.answers)
 
 
@@ -149,14 +149,14 @@ def test_the_link_comes_back_after_a_restart_of_the_oracle(bench: Bench) -> None
 def test_the_proxy_resolves_and_carries_what_is_not_local(bench: Bench, host: str) -> None:
     proxy = bench.stack.enter_context(socks.proxy({host: bench.listen(free_port())}))
     bench.link(f"tcp://{host}:7714", proxy.where)
-    bench.signers.links.ask(QUERY)
+    bench.links.ask(QUERY)
     bench.until(lambda: bench.answers)
     assert proxy.asked == [f"{host}:7714"]
 
 
 def test_a_query_names_no_member_and_no_oracle(bench: Bench) -> None:
     oracle = bench.impostor()
-    bench.signers.links.ask(replace(QUERY, count=3))
+    bench.links.ask(replace(QUERY, count=3))
     assert oracle.recv(1000) == b"AO\x01" + bytes.fromhex("00010000000503")
 
 
@@ -174,11 +174,11 @@ def test_a_query_names_no_member_and_no_oracle(bench: Bench) -> None:
 )
 def test_a_bad_reply_closes_the_link_and_is_not_passed_on(bench: Bench, reply: bytes) -> None:
     oracle = bench.impostor()
-    bench.signers.links.ask(QUERY)
+    bench.links.ask(QUERY)
     oracle.recv(1000)
     oracle.sendall(reply)
     bench.until(lambda: "it sent" in bench.trouble)
-    assert (bench.answers, bench.signers.links.pollables(), oracle.recv(1)) == ([], [], b"")
+    assert (bench.answers, bench.links.pollables(), oracle.recv(1)) == ([], [], b"")
 
 
 def test_an_oracle_that_keeps_failing_gets_longer_pauses_until_it_answers(bench: Bench) -> None:
@@ -188,21 +188,21 @@ def test_an_oracle_that_keeps_failing_gets_longer_pauses_until_it_answers(bench:
     for answers in (False,) * 5 + (True,):
         with listener.accept()[0] as oracle:
             bench.until(lambda: not bench.trouble)
-            bench.signers.links.ask(QUERY)
+            bench.links.ask(QUERY)
             [query], _ = read_queries(oracle.recv(1000))
             oracle.sendall(write_reply(query.number, ANSWER) * answers + b"\x00\x01\xff\xff")
             bench.until(lambda: bench.trouble)
         lost_s = bench.now_s
-        while not bench.signers.links.pollables():
+        while not bench.links.pollables():
             bench.now_s += 1
-            bench.signers.links.answers()
+            bench.links.answers()
         pauses_s.append(bench.now_s - lost_s)
     assert pauses_s == [2, 4, 8, 16, 16, 2]
 
 
 def test_one_query_gets_one_answer(bench: Bench) -> None:
     oracle = bench.impostor()
-    bench.signers.links.ask(QUERY)
+    bench.links.ask(QUERY)
     oracle.sendall(write_reply(1, ANSWER) * 50)
     bench.until(lambda: bench.trouble)
     assert len(bench.answers) == 1
@@ -212,7 +212,7 @@ def test_open_queries_are_bounded_and_an_oracle_that_never_replies_is_dropped(be
     oracle = bench.impostor()
     for asker in range(1, 6):
         for _ in range(10):
-            bench.signers.links.ask(replace(QUERY, asker=bytes([asker]) * 32, first=asker))
+            bench.links.ask(replace(QUERY, asker=bytes([asker]) * 32, first=asker))
     queries, _ = read_queries(oracle.makefile("rb").read(10 * MAX_OPEN))
     assert [query.first for query in queries].count(1) == MAX_OPEN_PER_ASKER
     bench.now_s += PATIENCE_S + 1
@@ -224,7 +224,7 @@ def test_one_node_cannot_use_up_what_an_oracle_allows_the_coordinator(bench: Ben
     monkeypatch.setattr(oracle_links, "MAX_OPEN_PER_ASKER", MAX_OPEN)
     bench.link(f"tcp://127.0.0.1:{bench.listen(free_port())}")
     for asker in [bytes(32)] * 15 + [ASKER]:
-        bench.signers.links.ask(replace(QUERY, asker=asker, count=MAX_ATTESTED))
+        bench.links.ask(replace(QUERY, asker=asker, count=MAX_ATTESTED))
     bench.until(lambda: ASKER in {answer.asker for answer in bench.answers})
 
 
