@@ -164,7 +164,9 @@ def creates_the_enterprise(page):
         page.types(start)
     page.until("status --json", "treasury", r'"clock_in_doubt": ?false')
     findings = page.types("doctor", 3)["treasury"]
-    assert re.findall(r"(?m)^\S.{20}", findings) == ["the guard file is on "], findings
+    assert re.findall(r"(?m)^\S.{20}", findings) == ["the guard file is on ", "reminder: this node h"], (
+        findings
+    )
     keygen = page.begins("keygen")
     finds_what_waits(page)
     line, nodes = page.take("approve ID")

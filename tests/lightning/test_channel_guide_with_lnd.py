@@ -104,7 +104,7 @@ def open_channel(reader, btcd, lnd):
     for name in NAMES[: reader.node("home").wallets()[0].t]:
         eventually(reader.node(name).pending, "the payment did not arrive")
         reader.runs(name, approve, r"approved \w{64}", ID=subject)
-        assert "belongs to its wallet channels" in reader.terminals[-1].screen
+        assert "our wallet channels" in reader.terminals[-1].screen
     for blocks in (1, 6):
         eventually(lambda: not client._read(0.1) or btcd("getrawmempool"), lambda: client.screen)
         btcd.mine(blocks)
