@@ -47,6 +47,7 @@ def test_it_verifies_its_removal_and_learns_of_no_later_change(world):
 def test_its_thief_gets_only_a_few_answers(world, monkeypatch):
     monkeypatch.setattr(dismissed, "_ANSWERS_AT_ONCE", 3)
     monkeypatch.setattr(dismissed, "_ANSWER_EVERY_MS", 60_000)
+    world.restart("coord")
     since = len(world.seats["coord"].said)
     for _ in range(6):
         world.look_up("till")

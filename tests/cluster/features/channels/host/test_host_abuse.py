@@ -46,7 +46,7 @@ def test_an_unexpected_error_is_reported_once_and_stops_no_exit(place, monkeypat
         patch.setattr(f"cluster.features.channels.host.{place}", lambda *_: {}["secret"])
         cluster.peer.add(5_000_000)
         cluster.run(ms=5_000)
-        if place == "accounts.status_of":
+        if place == "status.accounts.status_of":
             with pytest.raises(AssertionError, match="no answer"):
                 cluster.close(force=True)
         else:
