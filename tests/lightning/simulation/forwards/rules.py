@@ -7,7 +7,10 @@ from lightning.htlc_duties import Knowledge
 from policy.judging.lightning import channel_tags
 
 _LOG, _SIGNER = "lightning.log.forwarding", "cluster.features.channels.signer"
-_PREIMAGES, _MAY_STATE = f"{_SIGNER}.known_preimages.KnownPreimages", f"{_SIGNER}.outlook.may_state"
+_PREIMAGES, _MAY_STATE = (
+    f"{_SIGNER}.chain.known_preimages.KnownPreimages",
+    f"{_SIGNER}.chain.outlook.may_state",
+)
 
 
 def _setting(targets):
@@ -52,9 +55,9 @@ RULES = {
         {"lightning.htlc_deadlines.is_held_by_peer": lambda *_: False, _MAY_STATE: lambda *_: True}
     ),
     "forward-gone-6-deep": _setting({"lightning.htlc_deadlines.SETTLED_DEPTH": 5}),
-    "forward-unspent": _skipping(f"{_SIGNER}.forwards.Forwards._check_channel"),
+    "forward-unspent": _skipping(f"{_SIGNER}.paying.forwards.Forwards._check_channel"),
     "forward-in-time": _skipping(
-        f"{_SIGNER}.forwards.check_expiries", f"{_SIGNER}.forwards.Forwards._check_channel"
+        f"{_SIGNER}.paying.forwards.check_expiries", f"{_SIGNER}.paying.forwards.Forwards._check_channel"
     ),
     "forward-coins": _skipping(f"{_SIGNER}.funding_gate.FundingGate.shortage_for_forwards"),
     "forward-witnesses": lambda patch: remove_rule(patch, channel_tags.ROUTING_WITNESSES),
@@ -68,8 +71,8 @@ RULES = {
     "forward-exit-upstream": _setting({"lightning.htlc_deadlines.incoming_parts": _only_accepted}),
     "forward-timeout-first": _setting({"lightning.htlc_duties.for_forwards": lambda duty, _: duty}),
     "forward-channel-kept": _setting({"lightning.htlc_duties.Knowledge.may_be_owed": Knowledge.is_owed}),
-    "forward-preimage-stored": _skipping(f"{_SIGNER}.claiming.Claiming.keep_preimages"),
+    "forward-preimage-stored": _skipping(f"{_SIGNER}.chain.claiming.Claiming.keep_preimages"),
     "forward-preimage-of-rival": _skipping(f"{_PREIMAGES}.in_opened", f"{_PREIMAGES}.displaced"),
-    "forward-policy": _skipping(f"{_SIGNER}.forwards.forward_violations"),
-    "forward-freeze": _skipping(f"{_SIGNER}.forwards.stop_violations"),
+    "forward-policy": _skipping(f"{_SIGNER}.paying.forwards.forward_violations"),
+    "forward-freeze": _skipping(f"{_SIGNER}.paying.forwards.stop_violations"),
 }
