@@ -200,6 +200,7 @@ def test_at_the_cap_an_idle_connection_is_closed_but_none_that_is_being_served(m
         idle, its_client = map(stack.enter_context, socket.socketpair())
         busy, late = map(stack.enter_context, socket.socketpair())
         assert server.verify_request(idle, None) and server.verify_request(busy, None)
+        its_client.settimeout(PATIENCE_S)
         assert its_client.recv(1) == b""
         with pytest.raises(ConnectionError):
             server.set_waiting(idle, is_waiting=False)
@@ -270,6 +271,7 @@ def test_a_connection_that_waits_too_long_is_closed(monkeypatch):
         slow, its_client = map(stack.enter_context, socket.socketpair())
         assert server.verify_request(slow, None)
         server.service_actions()
+        its_client.settimeout(PATIENCE_S)
         assert its_client.recv(1) == b""
 
 
